@@ -14,7 +14,7 @@ func (c *Client) GetAttr(ctx context.Context, ino inode.Ino) (Node, error) {
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()
-	if n.current() {
+	if n.askedFor(); n.current() {
 		out := Node{Attr: n.attr, AttrTTL: c.ttl()}
 		n.mu.Unlock()
 		c.met.attrHits.Inc()

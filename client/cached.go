@@ -57,7 +57,10 @@ func (t *table) allActive() []*node {
 func (t *table) filter() inode.Filter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f := inode.NewFilter(len(t.nodes))
+	f := inode.NewFilter(len(t.nodes) + len(t.evicted))
+	for _, e := range t.evicted {
+		f.Add(e.ino)
+	}
 	for ino := range t.nodes {
 		f.Add(ino)
 	}
@@ -66,7 +69,15 @@ func (t *table) filter() inode.Filter {
 
 // cached lists those inodes.
 func (t *table) cached() (inos []inode.Ino) {
-	for _, n := range t.all() {
+	t.c.shedding.Lock() // so that none is on its way back, or between the two lists
+	defer t.c.shedding.Unlock()
+	all := t.all()
+	t.mu.Lock()
+	for _, e := range t.evicted {
+		inos = append(inos, e.ino)
+	}
+	t.mu.Unlock()
+	for _, n := range all {
 		n.mu.Lock()
 		if n.caps.Held() != 0 {
 			inos = append(inos, n.ino)

@@ -52,6 +52,7 @@ type Client struct {
 	ses       *session.Session
 	proto     fileproto.Mount
 	table     *table
+	shedding  sync.Mutex // held while R and D go back unasked; taken after pager.mu, and before all other locks
 	pager     cachePager
 	activity  *Activity
 	servers   *servers.Set
@@ -196,6 +197,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	c.spawn(c.tellSizes)
 	c.spawn(c.early.send)
 	c.spawn(c.early.giveBackIdle)
+	c.spawn(c.giveBackCached)
 	return c, nil
 }
 

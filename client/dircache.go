@@ -128,6 +128,7 @@ func (d *dirState) ttl(n *node) time.Duration {
 	if ttl == 0 || !n.caps.May(inode.D) || n.attr.Extra&inode.NoEntryCache != 0 {
 		return 0
 	}
+	n.relied()
 	d.lent = max(d.lent, n.c.now()+int64(ttl))
 	return ttl
 }

@@ -8,7 +8,7 @@
 //	the client        api.go client.go session.go background.go waits.go ask.go memory.go metrics.go activity.go
 //	access control    credential.go keys.go exports.go rule.go extra.go throttle.go
 //	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
-//	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go
+//	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go cached.go shed.go
 //	names             names.go dir.go dircache.go statahead.go series.go make.go link.go remove.go rename.go trash.go
 //	                  snapdir.go namelock.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
@@ -64,10 +64,10 @@
 //
 // # Locks
 //
-// Order: names (namelock.go) and Client.removals, which last for a call. Then
+// Order: cachePager.mu and Client.shedding; names (namelock.go) and Client.removals, which last for a call. Then
 // node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, Client.runMu and the
 // locks of packages session, reader and servers, none of which is held while another of them is taken, but
-// for table.mu before cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
+// for table.mu before activeSet.mu and cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
 // servers, and lender.mu before Client.runMu. No two nodes' mu are held together.
 // From node.mu on, none is held while waiting for the network, for memory or for the
 // kernel; node.await releases node.mu. Read goroutines of connections take them.

@@ -123,6 +123,7 @@ func (n *node) newFile(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep, cursor: lossCursor{seq: n.loss.seq}}
 	f.late = (n.orphan || n.inTrash()) && !n.keptOpen()
 	n.opens++
+	n.askedFor()
 	n.files.add(f)
 	n.limbo = false
 	if n.attr.Kind == inode.File {

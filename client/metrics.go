@@ -26,6 +26,7 @@ func (c *Client) gauges(s *metrics.Set) {
 type counters struct {
 	set                   *metrics.Set
 	recalls, glimpses     *metrics.Counter
+	returned              *metrics.Counter
 	chunkRecalls          *metrics.Counter
 	early, spoilt         *metrics.Counter
 	writes, writeBytes    *metrics.Counter
@@ -41,8 +42,8 @@ func newCounters(s *metrics.Set) *counters {
 	c := func(name string) *metrics.Counter { return s.GetOrCreateCounter("varve_client_" + name) }
 	return &counters{
 		set: s, recalls: c("recalled_rights_total"), glimpses: c("glimpses_total"),
-		chunkRecalls: c("recalled_chunks_total"),
-		writes:       c("chunk_writes_total"), writeBytes: c("chunk_written_bytes_total"),
+		chunkRecalls: c("recalled_chunks_total"), returned: c("returned_rights_total"),
+		writes: c("chunk_writes_total"), writeBytes: c("chunk_written_bytes_total"),
 		syncs: c("chunk_syncs_total"), commits: c("commits_total"), committed: c("committed_files_total"),
 		early: c("early_changes_total"), spoilt: c("lost_early_changes_total"),
 		resent: c("resent_writes_total"), dropped: c("dropped_replicas_total"), lost: c("lost_bytes_total"),

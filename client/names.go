@@ -76,8 +76,9 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	if ino != 0 {
 		p.found(name, false)
 	}
+	writes := p.holdsW()
 	p.mu.Unlock()
-	if !ok {
+	if !ok || ino != 0 && !writes && !c.table.has(ino) { // a miss has the neighbours fetched, which have gone back, too
 		return Node{}, false, nil
 	}
 	if ino == 0 {
@@ -96,6 +97,7 @@ func (c *Client) installEntry(k *session.Call, parent inode.Ino, name string, r 
 	var out Node
 	if r.Found {
 		out = c.installNode(k, r)
+		c.withNode(r.Attr.Ino, (*node).askedFor)
 	}
 	p := c.table.get(parent)
 	defer p.unpin()

@@ -27,6 +27,7 @@ type node struct {
 
 	proto fileproto.Inode // runs the protocol on caps, known, attr, dead and data
 
+	use    cacheUse
 	active bool // it is in table.active
 	caps   caps.State
 	known  bool       // attr was filled under a capability that is still held
@@ -64,13 +65,16 @@ type node struct {
 
 func newNode(c *Client, ino inode.Ino) *node {
 	n := &node{c: c, ino: ino}
-	n.mu.n = n
+	n.mu.n, n.use.last = n, c.table.ticks.Load()
 	n.proto.Init(&c.proto, nodeOwner{n}, ino, fileproto.State{Caps: &n.caps, Attr: &n.attr, Known: &n.known, Dead: &n.dead})
 	return n
 }
 
 // can says whether capability r may be used now. mu is held.
-func (n *node) can(r inode.Rights) bool { return n.caps.May(r) && n.c.ses.Alive() }
+func (n *node) can(r inode.Rights) bool {
+	n.relied()
+	return n.caps.May(r) && n.c.ses.Alive()
+}
 
 // fresh says whether the reply to a call may speak of capabilities that are still lent. mu is held.
 func (n *node) fresh(k *session.Call) bool { return n.caps.Fresh(k.Num()) }

@@ -75,7 +75,7 @@ func (n nodeOwner) Committed() {
 }
 
 func (n nodeOwner) Granted(taken, gained inode.Rights) {
-	if taken&(inode.W|inode.D) == inode.W|inode.D {
+	if n.relied(); taken&(inode.W|inode.D) == inode.W|inode.D {
 		n.c.early.watch(n.node)
 		n.directory().refused = false
 	}

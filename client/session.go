@@ -176,6 +176,9 @@ func (o sessionOwner) Serve(r *link.Request) {
 	case wire.KindListCached:
 		c.listCached(r)
 		return
+	case wire.KindShed:
+		c.shed(r)
+		return
 	case wire.KindReadTail:
 		c.serveTail(r)
 		return

@@ -13,10 +13,12 @@ type table struct {
 	c     *Client
 	limit atomic.Int64
 
-	mu    sync.Mutex
-	nodes map[inode.Ino]*node
-	byUse lru.List[node]
-	names atomic.Int64 // names cached in all directories
+	mu      sync.Mutex
+	nodes   map[inode.Ino]*node
+	byUse   lru.List[node]
+	evicted []evictedNode // whose capabilities have yet to go back
+	ticks   atomic.Uint32 // see shed.go
+	names   atomic.Int64  // names cached in all directories
 
 	active activeSet
 }
@@ -67,6 +69,13 @@ func (t *table) size() int {
 	return len(t.nodes)
 }
 
+// has reports whether ino has a node.
+func (t *table) has(ino inode.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[ino] != nil
+}
+
 // find returns the node of ino pinned, or nil.
 func (t *table) find(ino inode.Ino) *node {
 	t.mu.Lock()
@@ -78,8 +87,8 @@ func (t *table) find(ino inode.Ino) *node {
 	return n
 }
 
-// evict forgets a few of the nodes that were not used for longest. Their rights
-// stay with the master: a recall of an unknown inode still tells the kernel.
+// evict forgets a few of the nodes that were not used for longest. Their capabilities go back a moment later; a revocation
+// of an unknown inode still tells the kernel.
 func (t *table) evict() {
 	n := t.byUse.Oldest
 	for range 16 {
@@ -87,26 +96,68 @@ func (t *table) evict() {
 			return
 		}
 		next := n.Newer
-		t.byUse.Unlink(n)
-		if n.pins.Load() > 0 || n.held || n.loss.unreported() && !n.dead || n.dir != nil && n.dir.lent > t.c.now() {
-			// It is in use, an fsync has to fail, or a recall must be able to tell the kernel its names.
+		if t.needed(n) {
+			t.byUse.Unlink(n)
 			t.byUse.Front(n)
-		} else {
-			delete(t.nodes, n.ino)
-			if n.dir != nil {
-				t.names.Add(-int64(len(n.dir.names)))
-			}
-			n.forgetCached()
-			n.setMark(false)
-			if n.active {
-				t.active.set(n.ino, false)
-			}
-			if n.saved.record != nil {
-				t.c.state.Inodes.Remove(n.saved.key)
-			}
+		} else if t.remove(n); n.caps.Held() != 0 {
+			t.evicted = append(t.evicted, evictedNode{n.ino, n.use, n.hasPages()})
 		}
 		n = next
 	}
+}
+
+// needed reports whether a node is in use, an fsync has to fail, or a revocation must be able to tell the kernel its
+// names. mu is held.
+func (t *table) needed(n *node) bool {
+	return n.pins.Load() > 0 || n.held || n.loss.unreported() && !n.dead || n.dir != nil && n.dir.lent > t.c.now()
+}
+
+// remove takes out a node that is not needed. mu is held.
+func (t *table) remove(n *node) {
+	t.byUse.Unlink(n)
+	delete(t.nodes, n.ino)
+	if n.dir != nil {
+		t.names.Add(-int64(len(n.dir.names)))
+	}
+	n.forgetCached()
+	n.setMark(false)
+	if n.active {
+		t.active.set(n.ino, false)
+	}
+	if n.saved.record != nil {
+		t.c.state.Inodes.Remove(n.saved.key)
+	}
+}
+
+// removeEmpty takes out those of some nodes that hold nothing and are not needed.
+func (t *table) removeEmpty(nodes []*node) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, n := range nodes {
+		if t.nodes[n.ino] == n && !t.needed(n) && n.caps.Held() == 0 && n.caps.Revocations() == 0 {
+			t.remove(n)
+		}
+	}
+}
+
+// revive makes pinned nodes for up to most of the evicted ones that have none, and reports whether more are left.
+func (t *table) revive(most int) (nodes []*node, more bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	part := t.evicted[:min(most, len(t.evicted))]
+	for _, e := range part {
+		if t.nodes[e.ino] == nil {
+			n := newNode(t.c, e.ino)
+			n.use, n.keep = e.use, e.keep
+			n.pins.Add(1)
+			t.nodes[e.ino], nodes = n, append(nodes, n)
+			t.byUse.Front(n)
+		}
+	}
+	if t.evicted = t.evicted[len(part):]; len(t.evicted) == 0 {
+		t.evicted = nil
+	}
+	return nodes, t.evicted != nil
 }
 
 // all returns every node, pinned, those used last first.

@@ -38,6 +38,7 @@ type Config struct {
 	SessionKeep  time.Duration // after which a silent mount's session is closed; default 1 h, or 6 leases if longer
 	RecallLimit  time.Duration // after which a mount that answers no recall is logged, or evicted if confined; default 2 min
 	RightsLimit  int           // rights of one session above which the oldest are recalled; default 500,000
+	Capabilities int           // of all sessions together, within which the master keeps; default 4,000,000
 
 	RepairDelay     time.Duration // how long a lost chunkserver may come back; default 10 s
 	RepairPerServer int           // repair orders in flight to a chunkserver, and from it, for each disk; default 4
@@ -98,6 +99,7 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.SessionKeep, max(time.Hour, absentAfter*c.SessionLease))
 	def(&c.RecallLimit, 2*time.Minute)
 	def(&c.RightsLimit, 500_000)
+	def(&c.Capabilities, 4_000_000)
 	def(&c.RepairDelay, 10*time.Second)
 	def(&c.RepairPerServer, 4)
 	def(&c.MinCopies, 1)

@@ -80,14 +80,15 @@ type confinedConn struct {
 }
 
 func (c confinedConn) Tell(m *wire.RuleChange, accepted func()) {
-	c.of.s.replies.flush(c.of.l.met, true)
 	h, answered := host{c.of.l}, c.of.l.throttle.Await(c.of.s.forThrottle())
-	c.conn.Start(m, nil, func(reply *link.Reply) {
-		h.Post(answered)
-		ok := accepted != nil && reply.Decode(&wire.Empty{}) == nil
-		if reply.Free(); ok {
-			accepted()
-		}
+	c.of.l.inOrder(c.of.s, func() {
+		c.conn.Start(m, nil, func(reply *link.Reply) {
+			h.Post(answered)
+			ok := accepted != nil && reply.Decode(&wire.Empty{}) == nil
+			if reply.Free(); ok {
+				accepted()
+			}
+		})
 	})
 }
 

@@ -30,6 +30,7 @@
 // # What is not in the changelog
 //
 // Capabilities, locks and the places of copies are volatile: mounts and chunkservers report what they hold when they
-// return, and a new leader waits for them as long as they could rely on it (grace.go). Each master keeps the time
-// series in a file of its own (package history).
+// return (grace.go, unlisted.go). Of a mount that does not, the changelog has an upper bound (summaries.go), and what falls
+// under that waits for as long as the mount could rely on it. Each master keeps the time series in a file of its own
+// (package history).
 package master

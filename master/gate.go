@@ -162,7 +162,9 @@ func (q *request) enter(l *loop) {
 func (q *request) proceed(l *loop) {
 	switch {
 	case l.inGrace() && q.allowed&inGrace == 0 && (q.row.also != nil || !l.repeats(q)):
-		l.waits.Until(wait.For(wait.GraceOver), q.again)
+		l.waits.Until(graceFor(q), q.again)
+	case len(l.grace.missing) > 0 && q.allowed&inGrace == 0 && isQuestion(q):
+		l.waits.Until(graceFor(q), q.again)
 	default:
 		q.again()
 	}

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -10,36 +11,92 @@ import (
 
 // grace is the time after a takeover. Capabilities are not in the changelog, so a new leader waits until every session
 // that the changelog knows has returned and reported what it holds, or has expired. Until then, requests that might
-// conflict with one of them wait for wait.GraceOver.
+// conflict with one of them wait for wait.GraceOver. It ends earlier if the changelog says enough about those that are
+// late: see presumeMissing.
 type grace struct {
-	since       time.Time // when this master began to lead
-	returning   int       // mounts not heard of since this master leads
-	lastEntry   int64     // the time of the last entry before this master led
-	locksLogged bool      // see logUnknownLocks
+	since       time.Time  // when this master began to lead
+	lastBack    time.Time  // when a mount has last returned
+	missing     []*session // not heard of since
+	exact       bool       // the changelog has lost no entry, so that its summaries hold
+	presumed    bool       // they hold what their summaries allow
+	lastEntry   int64      // the time of the last entry before this master led
+	locksLogged bool       // see logUnknownLocks
 }
 
-// inGrace tells whether some mount has not been heard of yet.
-func (l *loop) inGrace() bool { return l.grace.returning > 0 }
+// Claims are narrower than summaries. So a new leader waits for them for a moment, and for as long as mounts keep coming.
+const (
+	presumeAfter = 200 * time.Millisecond
+	presumeQuiet = 100 * time.Millisecond
+)
 
-// checkGrace counts the mounts that are still missing and ends the grace time
-// when there are none.
+// inGrace tells whether some mount may hold what this leader does not know of.
+func (l *loop) inGrace() bool { return len(l.grace.missing) > 0 && !l.grace.presumed }
+
+// checkGrace follows the return or the expiry of a mount, and ends the grace time with the last one.
 func (l *loop) checkGrace() {
-	if l.grace.returning == 0 {
+	g, lasted := &l.grace, l.inGrace()
+	before := len(g.missing)
+	if g.missing = slices.DeleteFunc(g.missing, func(s *session) bool { return s.state != sessionReturning }); len(g.missing) == before {
 		return
 	}
-	l.grace.returning = 0
-	for _, s := range l.sessions {
-		if s.state == sessionReturning {
-			l.grace.returning++
-		}
-	}
-	if l.grace.returning > 0 {
+	g.lastBack = l.now
+	l.waits.Wake(wait.For(wait.MountBack))
+	if len(g.missing) > 0 {
 		return
 	}
 	l.slog.Info("all mounts are back or have expired", "waiting requests", l.waits.Count(wait.For(wait.GraceOver)))
+	if lasted {
+		l.endGrace()
+	}
+	l.waits.Wake(wait.For(wait.NoneMissing))
+}
+
+// presumeMissing ends the grace time although mounts are missing, unless one of them may write anywhere.
+func (l *loop) presumeMissing() {
+	g := &l.grace
+	if !l.inGrace() || !g.exact || l.chunks.Rollback.Behind() {
+		return
+	}
+	if l.now.Sub(g.since) < presumeAfter || l.now.Sub(g.lastBack) < presumeQuiet {
+		return
+	}
+	var ids []uint64
+	for _, s := range g.missing {
+		if ids = append(ids, s.id); l.caps.MayWriteAny(s.id) {
+			return
+		}
+	}
+	l.slog.Info("mounts are missing; only what they may hold waits for them", "mounts", len(ids))
+	g.presumed = true
+	l.caps.Presume(ids)
+	l.endGrace()
+}
+
+func (l *loop) endGrace() {
 	l.waits.Wake(wait.For(wait.GraceOver))
 	l.later(l.snapshots.Resume)
 	l.later(l.chunks.Recovery.Retry)
+}
+
+// graceFor is what a request waits for that its row does not allow in the grace time. Questions wait for the mounts
+// themselves, since a summary does not say which version or key they have.
+func graceFor(q *request) wait.Condition {
+	if isQuestion(q) {
+		return wait.For(wait.NoneMissing)
+	}
+	return wait.For(wait.GraceOver)
+}
+
+func isQuestion(q *request) bool {
+	_, ok := q.m.(*wire.Admin)
+	return ok
+}
+
+// awaitMissingLocks makes w wait if a mount that is missing may have a lock on ino.
+func (l *loop) awaitMissingLocks(w *wait.Group, ino inode.Ino) {
+	if slices.ContainsFunc(l.grace.missing, func(s *session) bool { return l.caps.MayHaveLocked(s.id, ino) }) {
+		l.waits.Until(wait.For(wait.MountBack), w.Add())
+	}
 }
 
 // The conditions below let a request through while mounts are missing.

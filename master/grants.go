@@ -83,9 +83,31 @@ func (l *loop) sendRevocations() {
 			m.Items[i] = wire.RecallItem{Ino: r.Ino, Keep: r.Keep, Names: r.Names}
 		}
 		conn, answer := s.conn, new(wire.RecallReply)
-		l.callMount(s, m, answer, func(err error) { l.revoked(s, conn, list, answer.Open, err) })
+		l.startCall(s, m, answer, func(err error) { l.revoked(s, conn, list, answer.Open, err) })
 		return true
 	})
+}
+
+// keepToBudget has a mount give capabilities back if it, or the table, has too many.
+func (l *loop) keepToBudget(s *session) {
+	l.caps.Trim(s.id, l.cfg.RightsLimit)
+	conn, overrun := s.conn, l.caps.Overrun()
+	if s.shedding == conn && !overrun {
+		return
+	}
+	shed := l.caps.Shedding(s.id)
+	switch {
+	case shed == nil:
+	case overrun || !conn.Has(wire.Release5):
+		l.caps.Trim(s.id, l.caps.LenOf(s.id)-int(shed.Count))
+	default:
+		s.shedding = conn
+		l.startCall(s, shed, &wire.Empty{}, func(error) {
+			if s.shedding == conn {
+				s.shedding = nil
+			}
+		})
+	}
 }
 
 func ofChunk(r *caps.Revocation) bool { return r.Chunk != nil }

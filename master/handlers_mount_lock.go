@@ -12,7 +12,7 @@ import (
 
 // lock answers wire.Lock. Locks live in the loop's memory only. They end with
 // their session; to a master that begins to lead every mount tells its own, and
-// until all have done so no lock is given to anybody.
+// until all have done so no lock is given that one of them may have.
 func (l *loop) lock(q *request, m *wire.Lock) {
 	outlives := m.Ino.ReadOnly() && unlocks(l, q) // the removal of a snapshot ends no lock
 	if _, ok := l.st.Attr(m.Ino); !ok && !outlives {
@@ -35,6 +35,7 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 			}
 			q.again()
 		})
+		l.awaitMissingLocks(w, m.Ino)
 		l.logUnknownLocks(w)
 		if l.wakeLocks(l.locks.Yield(&r, l.yieldsLock(w))); w.Waiting() {
 			return
@@ -43,6 +44,9 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 	if m.Test {
 		l.reply(q, l.testLock(q.s, &r))
 		return
+	}
+	if m.Type != wire.LockFree {
+		l.caps.Locks(q.s.id, m.Ino)
 	}
 	code, woken := l.locks.Set(r)
 	l.wakeLocks(woken)

@@ -160,7 +160,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 			rights &^= inode.W
 		}
 		if !res.Repeat {
-			l.caps.Made(res.Ino)
+			l.caps.Made(c.s.id, res.Ino)
 		}
 		reply.Rights = l.caps.GrantMade(c.s.id, res.Ino, rights, m)
 		if res.Repeat && m.Time != 0 { // also what is being revoked: the mount has to write what it did under that

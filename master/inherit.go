@@ -34,7 +34,7 @@ func (l *loop) logUnknownLocks(w *wait.Group) {
 		return
 	}
 	for _, s := range l.sortedSessions() {
-		if l.locks.Expects(s.id) {
+		if l.locks.Expects(s.id) && s.state != sessionReturning { // see awaitMissingLocks
 			s.logLoss(l, w, state.LostLock)
 		}
 	}

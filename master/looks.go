@@ -192,17 +192,24 @@ func (l *loop) watchQuestion(s *session, m *wire.Glimpse) (ended func()) {
 
 // callMount sends a request to a connected mount, behind all replies to it. done runs on the loop.
 func (l *loop) callMount(s *session, m, reply wire.Message, done func(error)) {
-	in, answered := l.in, func() {}
+	answered := func() {}
 	if look, ok := m.(*wire.Glimpse); !ok || look.Sync { // else the mount answers from memory, whatever a limit holds
 		answered = l.throttle.Await(s.forThrottle())
 	}
-	s.replies.flush(l.met, true)
-	s.conn.Start(m, nil, func(r *link.Reply) {
-		err := r.Decode(reply)
-		r.Free()
-		in.post(func(*loop) {
-			answered()
-			done(err)
+	l.startCall(s, m, reply, func(err error) {
+		answered()
+		done(err)
+	})
+}
+
+// startCall is callMount for a request of which the throttle need not hear.
+func (l *loop) startCall(s *session, m, reply wire.Message, done func(error)) {
+	in, conn := l.in, s.conn
+	l.inOrder(s, func() {
+		conn.Start(m, nil, func(r *link.Reply) {
+			err := r.Decode(reply)
+			r.Free()
+			in.post(func(*loop) { done(err) })
 		})
 	})
 }

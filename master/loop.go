@@ -75,6 +75,7 @@ type loop struct {
 	glimpses   *glimpse.Table
 	conflicts  *conflict.Table
 	grace      grace
+	narrowAt   time.Time // see narrowPace
 	locks      *locks.Table
 	turns      *turns.Table
 	hangUp     func() // closes all connections of mounts, tools and chunkservers
@@ -233,7 +234,9 @@ func (l *loop) tick() {
 		l.credentials.Tick()
 		l.throttle.Tick()
 		l.checkSessions()
+		l.presumeMissing()
 		l.catchUpWithMounts()
+		l.narrowSummaries()
 		l.quota.Tick()
 		if !l.chunks.Rollback.Behind() {
 			l.classes.Tick()
@@ -275,7 +278,8 @@ func (l *loop) lead() {
 		s.state = sessionReturning
 		l.locks.Expect(s.id)
 	}
-	l.grace = grace{since: l.now, returning: len(l.sessions), lastEntry: l.st.Time()}
+	l.grace = grace{since: l.now, missing: l.sortedSessions(), lastEntry: l.st.Time()}
+	l.grace.exact = l.log.Survived() <= l.st.Leapt()
 	l.caughtUp()
 	l.guardClock()
 	l.events = events.New(host{l}, l.st)
@@ -350,6 +354,7 @@ func (l *loop) depose() {
 func (l *loop) clear() {
 	l.sessions, l.ordered, l.unreserved = map[uint64]*session{}, nil, 0
 	l.caps, l.glimpses = grants.New(grantHost{host{l}}), glimpse.New()
+	l.caps.SetBudget(l.cfg.Capabilities)
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
 	l.grace, l.snapSweeper, l.mirrorGate = grace{}, newSnapSweeper(l), &mirrorGate{l: l}

@@ -104,6 +104,11 @@ func (m *Manual) Check() error {
 	return m.l.caps.Check()
 }
 
+// Presumes reports whether the master serves although mounts are missing whose leases may last.
+func (m *Manual) Presumes() bool {
+	return m.Ready() && m.l.grace.presumed && len(m.l.grace.missing) > 0
+}
+
 // Holding is a capability or a lock of a session.
 type Holding struct {
 	Ino           inode.Ino

@@ -97,6 +97,9 @@ func (l *loop) deliver(o outcome) {
 		q.local(o.m, o.err)
 		return
 	case q.s == nil:
+	case q.s.summary.entries > 0:
+		q.s.summary.withheld = append(q.s.summary.withheld, func() { l.deliver(o) })
+		return
 	case l.hurry && l.hand == nil && o.detached():
 		if q.s.replies.add(o) {
 			l.unsent.queues = append(l.unsent.queues, &q.s.replies)

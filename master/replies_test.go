@@ -32,7 +32,7 @@ func TestNothingOvertakesQueuedReplies(t *testing.T) {
 			defer conn.Close()
 			mt := &mount{t: t, conn: conn}
 			mt.must(&wire.SessionOpen{Host: "host", Mount: "/mnt"}, &mt.session)
-			onLoop(m, func(l *loop) { l.grace.returning++ }) // holds the requests back
+			onLoop(m, func(l *loop) { l.grace.missing = []*session{{state: sessionAttached}} }) // holds the requests back
 			conn.Start(&wire.GetAttr{Ino: inode.Root}, nil, func(r *link.Reply) { r.Free(); heard <- "grant" })
 			if follow == nil {
 				conn.Start(&wire.ListXattr{Ino: inode.Root}, nil, func(r *link.Reply) { r.Free(); heard <- "other" })

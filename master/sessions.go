@@ -53,6 +53,9 @@ type session struct {
 
 	rootLogged bool // see recordRoot
 	absence
+	summary   summarizing
+	delays    delays
+	shedding  *link.Conn // on which a wire.Shed has no answer yet
 	listing   cacheListing
 	tailReads []*request // that it serves now
 
@@ -99,6 +102,7 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 		seen: l.now, root: state.RootOf(l.st, info.ID),
 		pending: map[uint64]*change{},
 	}
+	s.summary.narrowed = l.now
 	s.inherited = state.OutageOf(l.st, s.id)
 	s.expiredAt = s.inherited.Expired
 	if info.Credential != "" {
@@ -206,7 +210,7 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	if m.Lapsed > 0 && !s.tracked(l) && l.mastersHave(wire.LongSessions) {
 		l.log1(&state.SessionExpiry{ID: s.id}, nil) // it is about to be tracked, and this answer may be lost
 	}
-	returning, late := s.state == sessionReturning, s.mayHaveLost(l, m.Lapsed, state.LostWrite)
+	returning, late := s.state == sessionReturning && l.inGrace(), s.mayHaveLost(l, m.Lapsed, state.LostWrite)
 	locked, unlocked := l.takeUpLocks(s, m) // which may disconnect
 	l.attach(s, q)
 	kept := l.confirm(s, m, returning, late)
@@ -388,11 +392,12 @@ func (l *loop) checkSessions() {
 		s.access().CheckOverdue()
 		s.followRoot(l)
 		silent := l.now.Sub(s.seen)
+		s.countDelays(l, silent)
 		switch s.state {
 		case sessionAttached:
 			l.nameSlow(s)
 			l.endSlowTailReads(s)
-			l.caps.Trim(s.id, l.cfg.RightsLimit)
+			l.keepToBudget(s)
 			s.recordRoot(l)
 			if anyAbsent {
 				s.yieldToWaiters(l)
@@ -437,13 +442,14 @@ func (l *loop) logExpiry(s *session) {
 // expire makes a session's rights anybody's who asks for them.
 func (l *loop) expire(s *session) {
 	l.slog.Warn("mount has not been heard of; others may take its capabilities", "session", s.id, "host", s.host, "mount", s.mount)
-	if s.state == sessionReturning {
+	if s.state == sessionReturning && l.inGrace() { // else it holds what it was presumed to
 		l.caps.Inherit(s.id, s.tracked(l) && s.inherited.Lost&state.LostWrite == 0)
 	}
 	s.state, s.conn, s.expiredAt = sessionExpired, nil, cmp.Or(state.ExpiredAt(l.st, s.id), l.wall())
 	l.quota.EndSession(s.id)
 	l.caps.DropUnlisted(s.id)
 	l.caps.SeizeRevoked(s.id)
+	l.grace.locksLogged = false
 	l.checkGrace()
 }
 

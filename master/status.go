@@ -101,7 +101,7 @@ func (l *loop) observeCluster() *report.Leader {
 		Counting: m.Census.Counting(), Complete: m.Census.Complete(), Endangered: m.Census.Counts().Endangered,
 		Overcounted: m.Census.Overcounted(), Moves: moves[:], Limits: m.Limits.Current(), Recovering: m.Recovery.Len(),
 		OpenHosts: m.Census.OpenHosts(), Drains: m.Drains.List(),
-		Returning: l.grace.returning, SessionLease: int64(l.cfg.SessionLease),
+		Returning: len(l.grace.missing), SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
 	}
 	c.Rollback, c.TrashHeld = report.Rollback(m.Rollback.Evidence()), l.trash.ExpiresFrom()
@@ -138,6 +138,7 @@ func (l *loop) observeCluster() *report.Leader {
 		if _, waited := l.caps.Longest(s.id, l.nanos()); time.Duration(waited) > l.cfg.RecallLimit/4 { // well before an eviction
 			m.Awaited = waited
 		}
+		m.Delays = s.delays.repeated()
 		c.Mounts = append(c.Mounts, m)
 	}
 	return c

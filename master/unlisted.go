@@ -61,7 +61,7 @@ func (l *loop) catchUpWithMounts() {
 func (l *loop) listCached(s *session) {
 	conn, page := s.conn, new(wire.CachedPage)
 	s.listing.asked = l.now
-	l.callMount(s, &wire.ListCached{From: s.listing.from}, page, func(err error) {
+	l.startCall(s, &wire.ListCached{From: s.listing.from}, page, func(err error) {
 		if s.conn != conn {
 			return
 		}

@@ -104,19 +104,19 @@ type Session struct {
 	// while the host sleeps, too.
 	core reconnect.Machine[*Call, *link.Conn]
 
-	time    clock.Remote  // the master's
-	reopens atomic.Uint64 // calls of Reopen
-	ending  atomic.Bool   // End was called
-	ended   atomic.Bool   // and the master no longer knows the session
-	notes   atomic.Bool   // all masters know wire.Note
-	tlsOnly atomic.Bool   // see TLSOnly
+	time      clock.Remote  // the master's
+	leaseTime atomic.Int64  // a time.Duration
+	reopens   atomic.Uint64 // calls of Reopen
+	ending    atomic.Bool   // End was called
+	ended     atomic.Bool   // and the master no longer knows the session
+	notes     atomic.Bool   // all masters know wire.Note
+	tlsOnly   atomic.Bool   // see TLSOnly
 
 	latest atomic.Pointer[link.Conn] // on which the session is, or is being opened
 
 	mu         sync.Mutex
 	closed     bool
 	cluster    string // whose session it is; "" before the first
-	leaseTime  time.Duration
 	waits      map[wire.Kind]*metrics.Counter
 	scouts     []string      // addresses of masters that are asked who leads
 	reached    int           // connections that they have
@@ -169,6 +169,9 @@ func (s *Session) Cluster() string {
 
 // Left is how long capabilities are still good.
 func (s *Session) Left() time.Duration { return s.core.Left(clock.Boot()) }
+
+// Lease is for how long an answer of the master renews them.
+func (s *Session) Lease() time.Duration { return time.Duration(s.leaseTime.Load()) }
 
 // Alive says whether capabilities are good now.
 func (s *Session) Alive() bool { return s.Left() > 0 }
@@ -323,10 +326,8 @@ func part(conn *link.Conn) {
 
 // ping renews the lease until the connection dies, or another master leads.
 func (s *Session) ping(conn *link.Conn) *offer {
-	s.mu.Lock()
-	every := max(s.leaseTime/4, 50*time.Millisecond)
-	lease := s.leaseTime
-	s.mu.Unlock()
+	lease := s.Lease()
+	every := max(lease/4, 50*time.Millisecond)
 	t := time.NewTicker(every)
 	defer t.Stop()
 	s.renew(conn, lease)
@@ -376,10 +377,7 @@ func (s *Session) Renew(ctx context.Context) error {
 	sent := clock.Boot()
 	return s.Do(ctx, &wire.Ping{}, &wire.PingReply{}, func(_ *Call, err error) {
 		if err == nil && !s.Alive() { // else a later Ping or SessionOpen has renewed it for longer
-			s.mu.Lock()
-			lease := s.leaseTime
-			s.mu.Unlock()
-			s.extendLease(sent, lease)
+			s.extendLease(sent, s.Lease())
 		}
 	})
 }
@@ -512,8 +510,9 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn, epoch uint64) err
 func (s *Session) attach(open *wire.SessionOpen, reply *wire.SessionReply, o reconnect.Outcome, sent time.Duration) {
 	s.notes.Store(false) // until this master says so
 	lease := time.Duration(reply.LeaseMillis) * time.Millisecond
+	s.leaseTime.Store(int64(lease))
 	s.mu.Lock()
-	s.leaseTime, s.cluster = lease, reply.Cluster
+	s.cluster = reply.Cluster
 	s.mu.Unlock()
 	if s.cfg.Rule != nil {
 		s.cfg.Rule(reply.Rule)

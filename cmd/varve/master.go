@@ -112,7 +112,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		SessionLease: time.Duration(f.Master.SessionLease), RepairDelay: time.Duration(f.Master.RepairDelay),
 		SessionKeep:     time.Duration(max(f.Master.SessionKeep, 6*f.Master.SessionLease)),
 		StripeDelay:     time.Duration(f.Master.StripeDelay),
-		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies,
+		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies, Capabilities: f.Master.Capabilities,
 		TrashTime: time.Duration(f.Master.TrashTime), TrashTimeMax: time.Duration(f.Master.TrashTimeMax), KeepTrash: !f.Master.TrashYields,
 		TopologyFile: f.Master.Topology, ReadText: conf.ReadText,
 		TrashMemory:  cmp.Or(uint64(f.Master.TrashMemory), uint64(memory.Available()/4)),

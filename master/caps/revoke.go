@@ -224,6 +224,19 @@ func (t *Table) Longest(id uint64, now int64) (ino inode.Ino, waited int64) {
 	return ino, waited
 }
 
+// Delays reports whether a request has waited since before a time for a session's answer, and whether the session has been
+// asked for W.
+func (t *Table) Delays(id uint64, before int64) (delays, flushes bool) {
+	s := t.sessions[id]
+	for _, list := range s.revoked {
+		for _, r := range list {
+			delays = delays || len(r.after) > 0 && r.since < before
+			flushes = flushes || r.Chunk != nil || t.held(r.Ino, s)&^r.Keep&inode.W != 0
+		}
+	}
+	return delays, flushes
+}
+
 // Surplus lists up to most inodes on which a session that holds more than limit may be asked for everything: those
 // granted longest ago first, but none that it writes, or is being asked for.
 func (t *Table) Surplus(id uint64, limit, most int) (list []inode.Ino) {

@@ -255,6 +255,15 @@ func (t *Table) Written(id uint64) iter.Seq[inode.Ino] {
 	}
 }
 
+// Cached yields the inodes on which a session holds something without W. The table must not change meanwhile.
+func (t *Table) Cached(id uint64) iter.Seq[inode.Ino] {
+	return func(yield func(inode.Ino) bool) {
+		for slot := t.sessions[id].cached.oldest; slot != 0 && yield(t.at(slot).ino); {
+			slot = t.at(slot).newer
+		}
+	}
+}
+
 // StartScan begins a scan of what a session holds without W, in place of one that is under way.
 func (t *Table) StartScan(id uint64) {
 	if s := t.sessions[id]; s != nil {

@@ -52,3 +52,28 @@ func (t *Table) Of(ino inode.Ino, flock bool, n int) (held, waiting []Lock, more
 	}
 	return held, waiting, f.count - len(held) - len(waiting)
 }
+
+// FilesOf lists up to most inodes on which a session has locks or waits for them; false: there may be more.
+func (t *Table) FilesOf(session uint64, most int) (inos []inode.Ino, all bool) {
+	s := t.sessions[session]
+	if s == nil {
+		return nil, true
+	}
+	if slices.ContainsFunc(t.backlogs.list, func(b *backlog) bool { return b.session == s }) || len(s.waits) > most {
+		return nil, false
+	}
+	for _, w := range s.waits {
+		inos = append(inos, w.Ino)
+	}
+	seen := 0
+	for e := range s.held.All {
+		if len(inos) == 0 || inos[len(inos)-1] != e.Ino {
+			inos = append(inos, e.Ino)
+		}
+		if seen++; len(inos) > most || seen > maxPerFile {
+			return nil, false
+		}
+	}
+	slices.Sort(inos)
+	return slices.Compact(inos), true
+}

@@ -83,6 +83,7 @@ func (o *Make) apply(s *State, e *Entry, r *Result) {
 		n.ext = o.Rdev
 	}
 	r.Ino = n.number(slot)
+	s.mounts.summaries.widen(e.Session, 0, Listed{r.Ino, inode.R | inode.D | inode.W})
 	if access != nil {
 		s.setXattr(slot, inode.XattrAccess, access.Encode())
 	}

@@ -28,6 +28,8 @@ type mountTables struct {
 	// watched has roots of sessions and credentials. One that was removed leads to the directory that stands for it in
 	// the trash, the others to 0.
 	watched pairs[inode.Ino, inode.Ino]
+
+	summaries summaries
 }
 
 func (t *mountTables) tables() []named {
@@ -42,6 +44,7 @@ func (t *mountTables) closed(session uint64) {
 	t.returned.drop(session)
 	t.lost.drop(session)
 	t.roots.drop(session)
+	t.summaries.drop(session)
 }
 
 // SessionExpiry notes that the lease of a session has run out, or that its mount is back. An expired session uses no

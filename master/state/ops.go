@@ -52,6 +52,7 @@ var ops = [...]func() Op{
 	OpSessionExpiry: emptyOp[SessionExpiry],
 	OpSessionRoot:   emptyOp[SessionRoot],
 	OpSessionLoss:   emptyOp[SessionLoss],
+	OpSummarize:     emptyOp[Summarize],
 
 	OpReserveParts: emptyOp[ReserveParts],
 	OpDropParts:    emptyOp[DropParts],

@@ -39,7 +39,10 @@ var (
 	show     = flag.String("table", "", "show the figures of this file instead")
 	slow     = flag.Float64("slow", 0, "with --table: show the traces of stalls from so many ms on")
 	workers  = flag.Int("workers", 2, "callers that change names")
-	sessions = flag.Int("sessions", 0, "further sessions, which do nothing")
+	sessions = flag.Int("sessions", 0, "further sessions of the real client, with warm caches")
+	files    = flag.Int("files", 60_000, "that each further session has listed; it keeps using its share of the masters' budget")
+	opened   = flag.Int("open", 100, "files that each has open")
+	locked   = flag.Int("locks", 10, "locks that each holds on those")
 	keyed    = flag.Bool("key", false, "mount with the cluster key, not with a credential")
 	verbose  = flag.Bool("verbose", false, "trace what raft does, too")
 	calm     = flag.Duration("calm", window+200*time.Millisecond, "pause after all is well again, before the next round")
@@ -48,8 +51,8 @@ var (
 func main() {
 	flag.Parse()
 	err := func() error {
-		if key := os.Getenv(idleVariable); key != "" {
-			return idle(key)
+		if key := os.Getenv(sessionsVariable); key != "" {
+			return holdSessions(key)
 		}
 		if *show != "" {
 			return table(*show)
@@ -124,7 +127,7 @@ func (b *bench) measure(k kind) ([]result, error) {
 	if _, err := b.Mount("load", "-o", "dirsync"); err != nil {
 		return nil, err
 	}
-	if err := b.startIdle(); err != nil {
+	if err := b.startSessions(); err != nil {
 		return nil, err
 	}
 	record := filepath.Join(b.Dir, "record.json")

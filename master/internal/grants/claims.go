@@ -53,7 +53,9 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 		claimed[h.Ino] = h.Rights
 		if h.Open {
 			opened[h.Ino] = struct{}{}
+			m.cover(s, h.Ino, inode.R)
 		}
+		m.cover(s, h.Ino, h.Rights)
 		kept = append(kept, h)
 	}
 	m.keepClaimed(s, claimed, &c)

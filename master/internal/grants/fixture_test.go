@@ -86,6 +86,7 @@ type mount struct{ gone, readOnly, barred, old bool }
 func (m *mount) Unknown() bool                     { return false }
 func (m *mount) Gone() bool                        { return m.gone }
 func (m *mount) Seen() bool                        { return true }
+func (m *mount) Widens()                           {}
 func (m *mount) LogLostWrite()                     {}
 func (m *mount) Reaches(inode.Ino) bool            { return true }
 func (m *mount) MayWrite(inode.Ino) bool           { return !m.readOnly }

@@ -37,7 +37,7 @@ func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, since Momen
 	}
 	wrote := want&inode.W != 0 && m.writes(id, ino)
 	got := m.table.Grant(ino, id, m.allowed(s, ino, want))
-	if got&inode.R != 0 {
+	if m.cover(s, ino, got); got&inode.R != 0 {
 		m.openers.remove(s, ino)
 	}
 	if got&inode.W != 0 && !wrote {
@@ -53,6 +53,7 @@ func (m *Manager) GrantNames(id uint64, dir inode.Ino) inode.Rights {
 	s := m.sessions[id]
 	if s != nil && !m.frozen(s, dir) && m.table.Others(dir, id)&inode.W == 0 && m.allowed(s, dir, inode.D) != 0 {
 		m.table.Add(dir, id, inode.D)
+		m.cover(s, dir, inode.D)
 	}
 	return m.table.Holds(dir, id)
 }

@@ -10,6 +10,8 @@
 //   - dirturns.go lets a few mounts take turns in a directory that they all keep changing.
 //   - claims.go decides what a mount keeps on a new connection.
 //   - unlisted.go stands in for what mounts have cached until a new leader has their lists.
+//   - summary.go keeps in the changelog what a mount may hold, for a leader to which it does not come.
+//   - budget.go bounds the capabilities of all sessions together.
 //   - openers.go knows where a file is open without R.
 //
 // The master's loop owns the Manager for one term of leadership: there is no lock. Sessions are their numbers; 0 is the
@@ -69,6 +71,8 @@ type Mount interface {
 	Seen() bool
 	// LogLostWrite enters in the changelog that the session has lost W without being asked.
 	LogLostWrite()
+	// Widens says that the mount must hear nothing more until the changelog has what Manager.Widening returns.
+	Widens()
 
 	// Reaches reports whether ino is inside the root of the session's credential.
 	Reaches(ino inode.Ino) bool
@@ -97,6 +101,7 @@ type View interface {
 	Revoking(ino inode.Ino, id uint64) bool
 	RevokingAny(id uint64) bool
 	Longest(id uint64, now int64) (ino inode.Ino, waited int64)
+	Delays(id uint64, before int64) (delays, flushes bool)
 	Len() int
 	LenOf(id uint64) int
 }
@@ -113,6 +118,7 @@ type Manager struct {
 	sessions  map[uint64]*session
 	openers   openers
 	queues    map[inode.Ino]*queue
+	budget    int    // of records; 0: there is none
 	clock     uint64 // counts grants of W and requests that queue
 	tenures   map[writer]tenure
 	shared    map[inode.Ino]*chunkLocks // has each file with inode.SharedW; nil: an earlier leader has granted that
@@ -155,11 +161,13 @@ func (m *Manager) next() uint64 {
 type session struct {
 	Mount
 	sharer
+	budgeting
 
 	id     uint64
 	open   map[inode.Ino]struct{} // see openers
 	spared map[inode.Ino]struct{} // of its revocations, those that only RevokeSparing waits for
 
+	summary summary
 	filters []inode.Filter // of its unlisted capabilities; nil: it has none
 	outside []inode.Ino    // between Confirm and Resume: what it still holds, but no longer reaches
 }
@@ -180,6 +188,7 @@ func New(host Host) *Manager {
 // Join takes a session in.
 func (m *Manager) Join(id uint64, mount Mount) {
 	m.sessions[id] = &session{Mount: mount, id: id, open: map[inode.Ino]struct{}{}, spared: map[inode.Ino]struct{}{}}
+	m.sessions[id].summary = summaryOf(new(state.SummaryOf(m.host.State(), id)))
 	m.table.Join(id)
 }
 

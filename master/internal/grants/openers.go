@@ -34,6 +34,7 @@ func (m *Manager) Open(id uint64, ino inode.Ino) bool {
 		return false
 	}
 	m.openers.add(m.sessions[id], ino)
+	m.cover(m.sessions[id], ino, inode.R)
 	return true
 }
 

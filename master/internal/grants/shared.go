@@ -106,6 +106,7 @@ func (m *Manager) GrantShared(id uint64, ino inode.Ino) {
 	if m.tenures[writer{id, ino}] = (tenure{since: m.Now()}); !shared {
 		m.shared[ino] = &chunkLocks{at: map[uint32]*chunkLock{}}
 	}
+	m.cover(s, ino, inode.SharedW)
 	m.shared[ino].sharers++
 	m.noteWriter(id, ino)
 }

@@ -73,7 +73,7 @@ func (m *Manager) resolve(ino inode.Ino) {
 	if _, done := m.resolved[ino]; done || !m.AnyUnlisted() || m.host.InGrace() {
 		return
 	}
-	if m.Made(ino); m.hasWriter(ino) {
+	if m.markResolved(ino); m.hasWriter(ino) {
 		return
 	}
 	for _, s := range m.filtered {
@@ -83,8 +83,15 @@ func (m *Manager) resolve(ino inode.Ino) {
 	}
 }
 
-// Made notes that no filter counts for an inode, as for a new one.
-func (m *Manager) Made(ino inode.Ino) {
+// Made follows the entry by which a session has made an inode. No filter counts for that.
+func (m *Manager) Made(id uint64, ino inode.Ino) {
+	if s := m.sessions[id]; s != nil {
+		m.coverMade(s, ino)
+	}
+	m.markResolved(ino)
+}
+
+func (m *Manager) markResolved(ino inode.Ino) {
 	if !m.AnyUnlisted() {
 		return
 	}
@@ -125,7 +132,9 @@ func (m *Manager) enter(w *wait.Group, s *session, ino inode.Ino) {
 	if m.table.Add(ino, s.id, rights); stray {
 		m.strays = append(m.strays, writer{s.id, ino})
 	}
-	if !good {
+	if good {
+		m.cover(s, ino, rights) // the mount may be told that it holds this
+	} else {
 		m.Revoke(w, s.id, ino, 0)
 	}
 }

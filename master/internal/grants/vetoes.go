@@ -14,6 +14,9 @@ func (m *Manager) allowed(s *session, ino inode.Ino, want inode.Rights) inode.Ri
 	if want&inode.W != 0 && (!m.host.State().Exclusive(ino) || !s.MayWrite(ino) || s.TooOld(ino)) {
 		want &^= inode.W
 	}
+	if want&inode.W == 0 && m.overBudget(s, ino) {
+		return 0
+	}
 	if m.crowded(ino) && !m.hasTurn(s.id, ino) && !m.Queued(ino) { // an Acquire gets what it has waited for
 		want &^= inode.R | inode.W
 	}

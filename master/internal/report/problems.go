@@ -121,6 +121,14 @@ func (f *findings) blockingMounts() {
 				Remedy: fmt.Sprintf("Mostly it cannot reach the file's chunkservers, which its log names. If that cannot be "+
 					"mended, run varve endsession --force %d: it loses its locks and what it has not written.", m.ID),
 			})
+		} else if m.Delays > 0 {
+			f.add(wire.Problem{
+				Kind: "mount-stalls", Level: wire.LevelWarning,
+				Text: fmt.Sprintf("Others have waited seconds for the mount %s:%s, %d times in two minutes.",
+					m.Host, m.Mount, m.Delays),
+				Remedy: "It is slow to give up what it has cached. Look whether its host swaps or is paused, and at its " +
+					"network.",
+			})
 		}
 	}
 }

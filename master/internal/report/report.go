@@ -119,6 +119,7 @@ type Mount struct {
 	IP         string
 	ClockAhead int64
 	Awaited    int64 // for how long it has left a revocation unanswered; 0: not for long
+	Delays     int   // how often others have waited seconds for it in the last two minutes; 0: seldom
 }
 
 // Status describes the whole cluster, as far as the master knows it.

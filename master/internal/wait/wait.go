@@ -20,7 +20,9 @@ type Event uint8
 const (
 	Ready         Event = iota // the leader has applied the changelog and serves
 	Leader                     // the same, for callers that only ask who leads
-	GraceOver                  // all mounts have returned to a new leader, or have expired
+	GraceOver                  // all mounts have returned to a new leader, have expired, or hold what their summaries say
+	MountBack                  // a mount has returned to a new leader, or has expired
+	NoneMissing                // all have
 	NameUnlocked               // a change has released a name; the key is the number of the lock
 	InodeUnmarked              // a change of an inode has ended; the key is the inode
 	SnapshotTaken              // a snapshot has lifted its barrier

@@ -87,7 +87,8 @@ type masterRole struct {
 func (r *masterRole) start(log *slog.Logger) (*master.Master, error) {
 	return master.Start(master.Config{
 		Dir: r.Dir, Key: []byte(Key), ClientAddr: r.ClientAddr, ServerAddr: r.ServerAddr, Name: "m1", Log: log,
-		SessionLease: r.SessionLease, SessionKeep: r.SessionKeep, RepairDelay: r.RepairDelay, TrashTime: r.Trash,
+		SessionLease: r.SessionLease, SessionKeep: r.SessionKeep, Capabilities: r.Capabilities,
+		RepairDelay: r.RepairDelay, TrashTime: r.Trash,
 		Beat: beat, StripeDelay: r.StripeDelay,
 	})
 }

@@ -55,7 +55,7 @@ func TestSeeds(t *testing.T) {
 			if s := sum.Shared; kind.name == "parallel" && runs >= kind.seeds && min(s.Beside, s.Yields, s.Syncs) < 3*runs {
 				t.Errorf("%d seeds have shared W too rarely: %+v", runs, s)
 			}
-			if s := sum.Warm; kind.name == "warm" && runs >= kind.seeds && min(s.Unlisted, s.Together) < runs {
+			if s := sum.Warm; kind.name == "warm" && runs >= kind.seeds && min(s.Unlisted, s.Together, s.Returned, 4*s.Presumed) < runs {
 				t.Errorf("%d seeds have met too few caches and lost mounts: %+v", runs, s)
 			}
 			for path, n := range sum.Stripes {
@@ -80,6 +80,7 @@ func (s *Stats) add(o *Stats) {
 	s.Async, s.MovedOut, s.Narrowed = s.Async+o.Async, s.MovedOut+o.MovedOut, s.Narrowed+o.Narrowed
 	s.Revoked, s.Failovers, s.Unlocked = s.Revoked+o.Revoked, s.Failovers+o.Failovers, s.Unlocked+o.Unlocked
 	s.Warm.Unlisted, s.Warm.Together = s.Warm.Unlisted+o.Warm.Unlisted, s.Warm.Together+o.Warm.Together
+	s.Warm.Returned, s.Warm.Presumed = s.Warm.Returned+o.Warm.Returned, s.Warm.Presumed+o.Warm.Presumed
 	a, b := &s.Shared, &o.Shared
 	a.Writes, a.Syncs, a.Stats, a.Yields, a.Beside = a.Writes+b.Writes, a.Syncs+b.Syncs, a.Stats+b.Stats, a.Yields+b.Yields, a.Beside+b.Beside
 	a.Killed, a.Lost, a.Regained = a.Killed+b.Killed, a.Lost+b.Lost, a.Regained+b.Regained

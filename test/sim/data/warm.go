@@ -4,6 +4,7 @@ import (
 	"io"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/test/sim/seed"
 )
 
@@ -13,6 +14,8 @@ import (
 // WarmStats counts what failovers have met.
 type WarmStats struct {
 	Unlisted int // capabilities that mounts have kept without naming them
+	Returned int // that they have given back unasked
+	Presumed int // leaders that have not waited for a mount
 	Together int // mounts that were lost with a leader
 }
 
@@ -48,6 +51,34 @@ func (m *mount) restProgram(opened map[inode.Ino]*open) {
 	w.Sleep(w.Between(0, pick(w, []seed.Nanos{sessionLease / 4, sessionLease, 3 * sessionLease})))
 }
 
+// giveBack returns R and D on some of the closed files, again and again.
+func (m *mount) giveBack() {
+	w := m.w
+	for !w.Calm {
+		w.Sleep(w.Between(0, 2*sessionLease))
+		var files []*fileproto.Inode
+		for _, f := range m.sorted() {
+			files = append(files, &f.proto)
+		}
+		m.proto.Return(files, func(p *fileproto.Inode) fileproto.Verdict {
+			if f := fileOf(p); f.caps.Held() == 0 || w.One(2) {
+				return fileproto.Stay
+			}
+			w.stats.Warm.Returned++
+			return fileproto.GoNotified
+		})
+	}
+}
+
+// servedWithout counts the leaders that serve although a mount is missing.
+func (w *world) servedWithout() {
+	for _, h := range w.masters {
+		if h.run != nil && h.run.m.Presumes() {
+			w.stats.Warm.Presumed++
+		}
+	}
+}
+
 // loseLeader ends the master that leads, mostly with a mount at about the same time, and comes back.
 func (w *world) loseLeader() {
 	if w.Calm {
@@ -57,6 +88,7 @@ func (w *world) loseLeader() {
 	if len(w.files) == 0 {
 		return
 	}
+	w.After(sessionLease*3/4, w.servedWithout)
 	if !w.One(4) {
 		w.stats.Warm.Together++
 		w.After(w.Between(0, pick(w, []seed.Nanos{seed.Us, 20 * seed.Ms, 300 * seed.Ms})), func() {

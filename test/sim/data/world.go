@@ -216,6 +216,9 @@ func (w *world) newMount(h *host, n int) *mount {
 	if w.access != nil {
 		m.Go(m.mover)
 	}
+	if w.plan.rests > 0 {
+		m.Go(m.giveBack)
+	}
 	if w.snapper != nil && n == 0 {
 		m.Go(m.readSnaps)
 	}

@@ -1,0 +1,118 @@
+package client
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/test/rig/servers"
+	"github.com/varvefs/varve/wire"
+)
+
+// pass lets ticks go by, and has the nodes swept.
+func pass(c *Client, ticks uint32) {
+	c.table.ticks.Add(ticks)
+	c.shedding.Lock()
+	defer c.shedding.Unlock()
+	c.giveBackSome(c.candidates((*node).idleCache), (*node).idleCache)
+}
+
+// TestIdleCacheGoesBack: what was listed goes back without a word to the kernel, whose TTLs are over. A file with pages
+// stays for longer, and an open one for ever.
+func TestIdleCacheGoesBack(t *testing.T) {
+	t.Parallel()
+	const lease = 5 * time.Minute
+	cl := &cluster{servers.Start(t, servers.Options{Servers: 1, SessionLease: lease, LocalMaster: true, LocalServers: true}), t}
+	dir, files := makeMany(t, cl, "d", 10)
+	kernel := new(toldKernel)
+	c := cl.connect(func(cfg *Config) { cfg.Notify = kernel })
+	other := cl.connect(nil)
+	if _, err := other.SetAttr(bg, files[1], wire.SetAttr{Valid: wire.SetSize, Size: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if err := other.Close(bg); err != nil {
+		t.Fatal(err)
+	}
+	listAll(t, c, dir)
+	for _, ino := range files[:2] {
+		f, err := c.OpenFile(bg, ino, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if ino == files[1] {
+			f.Close()
+		}
+	}
+	holds := func(when string, want ...inode.Ino) {
+		t.Helper()
+		got := c.table.cached()
+		if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) || cl.capabilities() != len(want) {
+			t.Fatalf("%s it holds %v, and %d by the master; not %v", when, got, cl.capabilities(), want)
+		}
+	}
+	pass(c, 1)
+	holds("at first", append(slices.Clone(files), dir)...)
+	pass(c, uint32(lease/time.Second)+unusedTicks)
+	holds("after a lease, while the kernel may have names,", files[0], files[1], dir)
+	c.withNode(dir, func(n *node) { n.dir.lent = -lentSlack })
+	pass(c, 0)
+	if holds("after a lease", files[0], files[1]); len(kernel.inos) > 0 {
+		t.Errorf("the kernel was told of %v", kernel.inos)
+	}
+	pass(c, pagesTicks)
+	if holds("much later", files[0]); !kernel.has(files[1]) {
+		t.Error("the kernel keeps pages without R")
+	}
+}
+
+// TestEvictedGoBack: the master keeps no capability of an evicted node, and the kernel is told first.
+func TestEvictedGoBack(t *testing.T) {
+	cl := startPatient(t)
+	dir, files := makeMany(t, cl, "d", 300)
+	kernel := new(toldKernel)
+	c := cl.connect(func(cfg *Config) { cfg.Notify, cfg.Inodes = kernel, 100 })
+	listAll(t, c, dir)
+	eventually(t, "the master has no more than the mount", func() bool { return cl.capabilities() <= c.table.size() })
+	for _, ino := range files {
+		if !c.table.has(ino) && !kernel.has(ino) {
+			t.Fatalf("the kernel keeps inode %d", ino)
+		}
+	}
+}
+
+// TestScanSparesWhatIsUsed: a mount that lists many times the masters' budget keeps the files that it uses, and so does
+// another mount.
+func TestScanSparesWhatIsUsed(t *testing.T) {
+	t.Parallel()
+	const budget = 1600
+	cl := &cluster{servers.Start(t, servers.Options{
+		Servers: 1, SessionLease: time.Hour, Capabilities: budget, LocalMaster: true, LocalServers: true,
+	}), t}
+	_, used := makeMany(t, cl, "used", 100)
+	dir, _ := makeMany(t, cl, "d", 3*budget)
+	scanner, other := cl.connect(nil), cl.connect(nil)
+	for range 2 {
+		for _, c := range []*Client{scanner, other} {
+			for _, ino := range used {
+				if _, err := c.GetAttr(bg, ino); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.table.ticks.Add(1)
+		}
+	}
+	eventually(t, "the scanner sheds", func() bool {
+		if listAll(t, scanner, dir); cl.capabilities() > budget {
+			t.Fatalf("the master has %d capabilities", cl.capabilities())
+		}
+		return scanner.met.returned.Get() > budget
+	})
+	for _, c := range []*Client{scanner, other} {
+		held := c.table.cached()
+		if i := slices.IndexFunc(used, func(ino inode.Ino) bool { return !slices.Contains(held, ino) }); i >= 0 {
+			t.Errorf("used file %d was displaced", i)
+		}
+	}
+}
