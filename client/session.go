@@ -38,11 +38,13 @@ func (o sessionOwner) Describe(open *wire.SessionOpen) {
 
 // Summarize is Describe without a look at the nodes that are only cached.
 func (o sessionOwner) Summarize(open *wire.SessionOpen) {
-	if o.c.succession.Load() != nil {
+	active := o.c.table.allActive()
+	if o.c.succession.Load() != nil || len(active) > maxHeld { // those that do not fit must lose their capabilities
+		unpinAll(active)
 		o.Describe(open)
 		return
 	}
-	o.describe(open, o.c.table.allActive())
+	o.describe(open, active)
 	open.Cached = o.c.table.filter() // afterwards, so that it has the nodes that have just ceased to be active
 }
 

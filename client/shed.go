@@ -20,9 +20,9 @@ import (
 // when its TTL is over, which is within a lease.
 
 const (
-	unusedTicks  = 10  // beyond a lease; more than lentSlack
-	pagesTicks = 600 // for a file of which the kernel may have pages, since they go with R
-	sweepTicks = 5   // between two looks at all nodes
+	unusedTicks = 10  // beyond a lease; more than lentSlack
+	pagesTicks  = 600 // for a file of which the kernel may have pages, since they go with R
+	sweepTicks  = 5   // between two looks at all nodes
 
 	returnBatch = 4096 // inodes of one Release
 )
@@ -32,13 +32,14 @@ type cacheUse struct {
 	last  uint32 // tick in which the mount has last relied on a capability
 	asked uint32 // in which a program has last asked for this very inode
 	times uint8  // in how many it has
+	pages bool   // the kernel may have pages from before an eviction
 }
 
 // evictedNode is what is left of a node that was evicted with a capability.
 type evictedNode struct {
-	ino  inode.Ino
-	use  cacheUse
-	keep bool
+	ino   inode.Ino
+	use   cacheUse
+	pages bool
 }
 
 // relied notes a use of a capability. mu is held.
@@ -59,7 +60,7 @@ func (n *node) unusedFor() (ticks uint32, lapsed bool) {
 
 // hasPages reports whether the kernel may have pages of the file. Of an inherited node that is not known. mu is held.
 func (n *node) hasPages() bool {
-	return n.keep && (!n.known || n.attr.Size > 0) || !n.known && n.dir == nil && n.caps.Held() != 0
+	return n.use.pages || n.keep && (!n.known || n.attr.Size > 0) || !n.known && n.dir == nil && n.caps.Held() != 0
 }
 
 // idleCache reports whether the node has not been used for long enough to go. mu is held.

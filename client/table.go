@@ -148,7 +148,8 @@ func (t *table) revive(most int) (nodes []*node, more bool) {
 	for _, e := range part {
 		if t.nodes[e.ino] == nil {
 			n := newNode(t.c, e.ino)
-			n.use, n.keep = e.use, e.keep
+			n.use = e.use
+			n.use.pages = e.pages
 			n.pins.Add(1)
 			t.nodes[e.ino], nodes = n, append(nodes, n)
 			t.byUse.Front(n)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -73,6 +74,9 @@ func (l *loop) presumeMissing() {
 }
 
 func (l *loop) endGrace() {
+	for _, m := range state.MirrorsOf(l.st).All() { // a former leader may not have revoked what a root has shown before
+		l.caps.Holders(nil, m.Root, 0, inode.D)
+	}
 	l.waits.Wake(wait.For(wait.GraceOver))
 	l.later(l.snapshots.Resume)
 	l.later(l.chunks.Recovery.Retry)

@@ -83,7 +83,7 @@ func (l *loop) sendRevocations() {
 			m.Items[i] = wire.RecallItem{Ino: r.Ino, Keep: r.Keep, Names: r.Names}
 		}
 		conn, answer := s.conn, new(wire.RecallReply)
-		l.startCall(s, m, answer, func(err error) { l.revoked(s, conn, list, answer.Open, err) })
+		l.callMount(s, m, answer, func(err error) { l.revoked(s, conn, list, answer.Open, err) })
 		return true
 	})
 }

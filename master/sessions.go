@@ -228,6 +228,9 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 
 // confirm makes s hold and have open just what it claims and may have. late: no capability.
 func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) []wire.Held {
+	if l.now.Sub(l.grace.since) > l.cfg.SessionLease { // else a mount could renew its filter for ever
+		m.Cached = nil
+	}
 	kept := l.caps.Confirm(s.id, grants.Claims{
 		Held: m.Held, Cached: m.Cached, Returning: returning, Late: late, Successor: m.Successor,
 	})

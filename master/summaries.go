@@ -42,9 +42,18 @@ func (g grantee) Widens() {
 // logSummary logs an entry that summarizing.entries counts already.
 func (l *loop) logSummary(s *session, op *state.Summarize) {
 	l.log1(op, func(_ state.Result, err error) {
-		if err == nil { // else this master leads no longer, and hangs up
+		if err == nil {
 			s.release()
+			return
 		}
+		// A handover that fails refuses entries, too. The widest summary is right in any order with the others.
+		host{l}.After(tickTime, func() {
+			if s.state == sessionClosed {
+				s.release()
+			} else if l.sessions[s.id] == s {
+				l.logSummary(s, &state.Summarize{Summary: state.Summary{Session: s.id, Any: state.Anything}, Widens: true})
+			}
+		})
 	})
 }
 

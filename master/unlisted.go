@@ -21,7 +21,8 @@ const (
 // cacheListing is how far the leader has fetched the list of a mount's cached capabilities.
 type cacheListing struct {
 	from  uint32
-	asked time.Time // for the page that has not come; zero: there is none
+	took  time.Duration // for the earlier pages
+	asked time.Time     // for the page that has not come; zero: there is none
 }
 
 // catchUpWithMounts takes one step.
@@ -46,7 +47,7 @@ func (l *loop) catchUpWithMounts() {
 			switch {
 			case n == 0 || s.conn == nil || s.fenced() != fenced:
 			case !s.listing.asked.IsZero():
-				if l.now.Sub(s.listing.asked) > l.cfg.SessionLease {
+				if s.listing.took+l.now.Sub(s.listing.asked) > l.cfg.SessionLease {
 					s.conn.Close() // on the next connection it names all that it holds
 				}
 			case left > 0:
@@ -69,7 +70,8 @@ func (l *loop) listCached(s *session) {
 			conn.Close()
 			return
 		}
-		s.listing = cacheListing{from: s.listing.from + uint32(len(page.Inos))}
+		was := s.listing
+		s.listing = cacheListing{from: was.from + uint32(len(page.Inos)), took: was.took + l.now.Sub(was.asked)}
 		l.caps.List(l.snapSweeper.answers, s.id, page.Inos, len(page.Inos) < wire.MaxCachedPage)
 	})
 }

@@ -13,7 +13,7 @@ var (
 // warmMutations break what a new leader knows of caches and of mounts that do not come, and how caches go back.
 var warmMutations = []aimed{
 	{mutation{"warm-filter-ignored", "a new leader revokes nothing that a mount has not named", unlisted,
-		"		if s.filterHas(ino) {\n			m.enter(", "		if false {\n			m.enter("}, warm},
+		"		case !s.filterHas(ino):", "		case true:"}, warm},
 	{mutation{"warm-list-ignored", "a filter ends without its list", unlisted,
 		"			m.enter(w, s, ino)\n", ""}, warm},
 	{mutation{"warm-filter-after-expiry", "a mount keeps a cache that no filter has protected", "master/sessions.go",

@@ -54,7 +54,7 @@ func (s *Session) checkOwners(q Request) error {
 		}
 	}
 	for _, ino := range q.Inodes {
-		if s.m.caps.Held(ino, s.id) == 0 && !s.finds(j, ino) {
+		if !s.vouched(ino) && !s.finds(j, ino) {
 			return status.Access
 		}
 	}
@@ -63,6 +63,12 @@ func (s *Session) checkOwners(q Request) error {
 		s.refusedLate(q.Message.Kind(), err)
 	}
 	return err
+}
+
+// vouched reports whether a capability stands for the search of an inode. One without W that is being revoked does not: a
+// new leader enters it on the mount's word.
+func (s *Session) vouched(ino inode.Ino) bool {
+	return s.m.caps.Holds(ino, s.id) != 0 || s.m.caps.Held(ino, s.id)&inode.W != 0
 }
 
 // dropForbiddenSets takes from a Commit the modes and owners that the rule forbids. The rest of it counts.
@@ -113,7 +119,7 @@ func (s *Session) MayFetch(ino inode.Ino) error {
 func (s *Session) mayClaim(ino inode.Ino, claimed inode.Rights) inode.Rights {
 	switch j := s.judge(); {
 	case j == nil:
-	case s.m.caps.Held(ino, s.id) == 0 && !s.finds(j, ino):
+	case !s.vouched(ino) && !s.finds(j, ino):
 		return 0
 	case !s.MayWrite(ino):
 		return claimed &^ inode.W

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/state"
 )
 
@@ -253,7 +254,13 @@ func (m *Manager) presumedW(s *session, ino inode.Ino, listed inode.Rights) inod
 	default:
 		listed = inode.R | inode.W
 	}
-	return claimable(s, ino, listed).Beside(m.table.Others(ino, s.id))
+	var claimed inode.Rights
+	for _, h := range m.table.Holders(nil, ino, s.id, caps.All) {
+		if m.sessions[h.Session].Seen() { // else Inherit has guessed it from a lease
+			claimed |= h.Held
+		}
+	}
+	return claimable(s, ino, listed).Beside(claimed)
 }
 
 func compareWriters(a, b writer) int {

@@ -73,12 +73,15 @@ func (m *Manager) resolve(ino inode.Ino) {
 	if _, done := m.resolved[ino]; done || !m.AnyUnlisted() || m.host.InGrace() {
 		return
 	}
-	if m.markResolved(ino); m.hasWriter(ino) {
-		return
-	}
+	m.markResolved(ino)
+	written := m.hasWriter(ino)
 	for _, s := range m.filtered {
-		if s.filterHas(ino) {
+		switch {
+		case !s.filterHas(ino):
+		case !written:
 			m.enter(nil, s, ino)
+		case !s.Seen(): // it may have the file open beside the writer
+			m.openers.add(s, ino)
 		}
 	}
 }
@@ -120,13 +123,14 @@ func (m *Manager) enter(w *wait.Group, s *session, ino inode.Ino) {
 		rights = cacheRights
 	}
 	held := m.table.Held(ino, s.id)
-	if held&inode.W != 0 || held&rights == rights {
+	if held&inode.W != 0 {
 		return
 	}
 	stray := !s.Reaches(ino)
 	good := exists && !stray && claimable(s, ino, rights) == rights &&
 		(a.Kind != inode.Dir || !m.host.MayHaveSwitched(ino)) && (a.Nlink > 0 || slices.Contains(st.Holds(ino), s.id))
 	if stray && m.noStrays {
+		m.Revoke(nil, s.id, ino, 0) // without a record, so that nothing waits for it
 		return
 	}
 	if m.table.Add(ino, s.id, rights); stray {
