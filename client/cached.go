@@ -79,7 +79,7 @@ func (t *table) cached() (inos []inode.Ino) {
 	t.mu.Unlock()
 	for _, n := range all {
 		n.mu.Lock()
-		if n.caps.Held() != 0 {
+		if n.caps.Held() != 0 && !n.making { // the master would revoke what it does not know
 			inos = append(inos, n.ino)
 		}
 		n.mu.Unlock()

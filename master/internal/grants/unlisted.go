@@ -74,6 +74,9 @@ func (m *Manager) resolve(ino inode.Ino) {
 		return
 	}
 	m.markResolved(ino)
+	if _, exists := m.host.State().Attr(ino); !exists { // an async create may be about to make it, and needs W then
+		return
+	}
 	written := m.hasWriter(ino)
 	for _, s := range m.filtered {
 		switch {
@@ -166,7 +169,7 @@ func (m *Manager) List(w *wait.Group, id uint64, inos []inode.Ino, last bool) {
 		case !resolved && !m.hasWriter(ino):
 			m.enter(w, s, ino)
 		case m.table.Held(ino, id) == 0: // most likely it has given that back since it made the list
-			m.Revoke(nil, id, ino, 0)
+			m.Revoke(w, id, ino, 0)
 		}
 	}
 	if last {

@@ -289,7 +289,7 @@ func (m *mount) summarize(open *wire.SessionOpen) {
 // cached lists the inodes for wire.ListCached.
 func (m *mount) cached() (inos []inode.Ino) {
 	for _, f := range m.sorted() {
-		if f.caps.Held() != 0 {
+		if f.caps.Held() != 0 && !f.making {
 			inos = append(inos, f.ino)
 		}
 	}
