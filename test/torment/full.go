@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -37,6 +38,8 @@ type ballast struct {
 	last  uint64
 	bytes int64
 	most  int64
+
+	writing sync.Mutex // held while a file is written: no disk is lost then
 }
 
 // ballastFile is what a file has: 64 KiB to 32 MiB.
@@ -77,6 +80,8 @@ func (a *arena) fillDisks(c *testbed.Cluster, percent int) error {
 func (b *ballast) path(name uint64) string { return filepath.Join(b.dir, strconv.FormatUint(name, 10)) }
 
 func (b *ballast) add() error {
+	b.writing.Lock()
+	defer b.writing.Unlock()
 	b.last++
 	data := ballastFile(b.last)
 	b.files, b.bytes = append(b.files, b.last), b.bytes+int64(len(data))
@@ -144,6 +149,7 @@ func (a *arena) loseDisk(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand
 	whole := func(s *wire.Status) bool {
 		return ctx.Err() != nil || testbed.ServersUp(s) == fullServers && s.Chunks.UnderGoal+s.Chunks.Missing == 0
 	}
+	a.ballast.writing.Lock()
 	a.names.Lock()
 	a.gate.Lock()
 	err := c.AwaitStatus(nil, 5*time.Minute, "two copies of all chunks", whole)
@@ -154,6 +160,7 @@ func (a *arena) loseDisk(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand
 	}
 	a.gate.Unlock()
 	a.names.Unlock()
+	a.ballast.writing.Unlock()
 	if err != nil || lost == "" {
 		return err
 	}
