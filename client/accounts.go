@@ -148,7 +148,7 @@ func (b *accounts) borrow(ctx context.Context, a *account, need inode.Usage, pat
 			return nil
 		case status.CodeOf(err) == status.QuotaExceeded && !told:
 			told = true
-			b.c.tellRemovals(ctx) // they make room
+			b.c.tellAsync(ctx) // they make room
 		case status.CodeOf(err) != status.Busy:
 			return err
 		case b.c.now() > until:

@@ -23,10 +23,7 @@ func (c *Client) AskRequiring(
 			return nil, err
 		}
 	}
-	switch what {
-	case wire.AskTrashList, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome:
-		c.tellRemovals(ctx)
-	}
+	c.tellAsync(ctx) // removals for the trash; names and modes of the directories above
 	var reply wire.AdminReply
 	err = c.ses.Do(c.ses.Requiring(ctx, needs, refusal), &wire.Admin{What: what, Args: args}, &reply, nil)
 	return reply.JSON, err

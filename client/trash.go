@@ -60,9 +60,9 @@ func (c *Client) isTrash(dir inode.Ino, name string) bool {
 // tellPatience is how long somebody who looks into the trash waits for what was removed here to get there.
 const tellPatience = 2 * time.Second
 
-// tellRemovals waits until the master knows the changes that were made early until now, but no longer than for a moment:
+// tellAsync waits until the master knows the changes that were made early until now, but no longer than for a moment:
 // those of the last moment may be missing in what is seen then.
-func (c *Client) tellRemovals(ctx context.Context) {
+func (c *Client) tellAsync(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, tellPatience)
 	defer stop()
 	ended, open := c.early.progress()
