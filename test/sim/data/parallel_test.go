@@ -39,6 +39,17 @@ func playScript(t *testing.T, mounts int, script func(w *world, open []*open, st
 	return w.outcome(r)
 }
 
+// step runs a program on a mount to its end.
+func (w *world) step(mount int, program func()) {
+	done := false
+	w.mounts[mount].Go(func() { program(); done = true })
+	for end := w.Now + restLimit; !done; w.Pass(seed.Ms, nil) {
+		if w.Now > end {
+			w.Failf("a step does not end%s", w.waiting())
+		}
+	}
+}
+
 func (f *open) mustWrite(off uint64) {
 	if err := f.write(off, 100, false); err != nil {
 		f.m.w.Failf("%s: %v", f.m.host, err)
@@ -84,10 +95,7 @@ func playCutOff(t *testing.T, meanwhile func(other *open)) Stats {
 	t.Helper()
 	return playScript(t, 2, func(w *world, files []*open, start func(int, func())) {
 		cutOff, other := files[0], files[1]
-		step := func(mount int, do func()) {
-			start(mount, do)
-			w.Pass(50*seed.Ms, nil)
-		}
+		step := w.step
 		for i := range 4 {
 			step(i%2, func() { files[i%2].mustWrite(uint64(i%2) * chunk.Size) })
 		}
@@ -95,7 +103,7 @@ func playCutOff(t *testing.T, meanwhile func(other *open)) Stats {
 		step(1, func() { other.mustWrite(2 * chunk.Size) })
 		step(0, func() { cutOff.mustWrite(200) })
 		w.isolate(cutOff.m.host, w.masters[0].host)
-		step(1, func() { _ = other.fsync(false); meanwhile(other) })
+		start(1, func() { _ = other.fsync(false); meanwhile(other) })
 		w.Pass(3*sessionLease, nil)
 		w.mend()
 		w.Pass(2*sessionLease, nil)
@@ -128,11 +136,8 @@ func TestSilentSharerKeepsItsChunks(t *testing.T) {
 
 // If the mount died after a hand-over, a greater size would make the file end in zeros.
 func TestHandOverCommitsOnlyDurableBytes(t *testing.T) {
-	playScript(t, 2, func(w *world, files []*open, start func(int, func())) {
-		step := func(mount int, off uint64) {
-			start(mount, func() { files[mount].mustWrite(off) })
-			w.Pass(50*seed.Ms, nil)
-		}
+	playScript(t, 2, func(w *world, files []*open, _ func(int, func())) {
+		step := func(mount int, off uint64) { w.step(mount, func() { files[mount].mustWrite(off) }) }
 		for i := range 4 {
 			step(i%2, uint64(i%2)*chunk.Size)
 		}
