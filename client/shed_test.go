@@ -42,7 +42,7 @@ func TestIdleCacheGoesBack(t *testing.T) {
 		}
 		defer f.Close()
 		if ino == files[1] {
-			f.Close()
+			noError(t, f.Close())
 		}
 	}
 	holds := func(when string, want ...inode.Ino) {
