@@ -158,7 +158,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	c.activity = newActivity()
 	c.table, c.accounts = newTable(c, most.Inodes), newAccounts(c)
 	c.servers = servers.New(c.linkConfig(wire.RoleChunkd), servers.Conns{Reads: int(most.ReadConns), Writes: int(most.WriteConns)})
-	c.servers.Patient = cfg.Background
+	c.servers.Patient = cfg.Background || patientDials
 	c.writeback.Routes = c.servers.Health()
 	c.reporter = &health.Reporter{Monitor: c.servers.Health()}
 	c.watchdog = health.NewWatchdog(c.reporter, c.servers.Abort)
@@ -247,6 +247,9 @@ func (c *Client) Root() inode.Ino { return c.ses.Root() }
 // Rule is what the credential allows, as the master has last said; nil: the client has the cluster key. The caller must
 // not change it.
 func (c *Client) Rule() *auth.Rule { return c.rule.Load() }
+
+// patientDials is for tests, in which a loaded machine must not look like a chunkserver that is away.
+var patientDials bool
 
 // ReadOnly says whether every change is refused, because of Config.ReadOnly or of the credential's rule.
 func (c *Client) ReadOnly() bool {

@@ -20,6 +20,7 @@ import (
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig/servers"
+	"github.com/varvefs/varve/test/tmpfs"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -30,7 +31,8 @@ var (
 
 func TestMain(m *testing.M) {
 	servers.RunRole()
-	os.Exit(m.Run())
+	patientDials = !latency.Enforced()
+	os.Exit(tmpfs.Run(m))
 }
 
 func testLog(who string) *slog.Logger {

@@ -18,8 +18,11 @@ import (
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/tmpfs"
 	"github.com/varvefs/varve/wire"
 )
+
+func TestMain(m *testing.M) { os.Exit(tmpfs.Run(m)) }
 
 var testKey = []byte("a key that only tests have")
 

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -239,7 +238,6 @@ func TestCrashEverywhere(t *testing.T) {
 		}
 		most = []int{0, 0, 8}
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // stores are made and dropped by the thousand
 	half := past(t)
 	began := time.Now()
 	var total, sequences atomic.Int64
