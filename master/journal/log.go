@@ -225,16 +225,24 @@ func (l *Log) delivered(want uint64) uint64 {
 
 // CompactOld is Compact, but a file stays until the next one was begun so long ago.
 func (l *Log) CompactOld(index uint64, keep time.Duration) error {
+	if err := l.Forget(index); err != nil {
+		return err
+	}
+	for _, f := range l.st.release(index, l.cfg.BackLogs, time.Now().Add(-keep).UnixNano()) {
+		if err := l.discard(&f); err != nil {
+			return fmt.Errorf("journal: %w", err)
+		}
+	}
+	return nil
+}
+
+// Forget is Compact for memory alone: all files stay. A voter that lacks entries up to index gets an image.
+func (l *Log) Forget(index uint64) error {
 	if applied := l.delivered(index); index > applied {
 		return fmt.Errorf("journal: compact at entry %d, but only %d were delivered", index, applied)
 	}
 	if err := l.st.advance(index); err != nil {
 		return fmt.Errorf("journal: %w", err)
-	}
-	for _, f := range l.st.release(l.cfg.BackLogs, time.Now().Add(-keep).UnixNano()) {
-		if err := l.discard(&f); err != nil {
-			return fmt.Errorf("journal: %w", err)
-		}
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ func (l *Log) start() error {
 	}
 	l.st = r.store
 	if l.single { // nobody lags
-		l.st.keep /= 4
+		l.st.keep /= 16
 	}
 	l.m = newMeters(l.cfg.Metrics, l)
 	l.w = &writer{

@@ -369,18 +369,20 @@ func (s *store) advance(index uint64) error {
 		n++
 	}
 	s.recent = append([]*raftpb.Entry(nil), s.recent[n:]...) // slices.Clone keeps the array when nothing is left
+	for k := 0; k+1 < len(s.files) && s.files[k+1].before.Index <= index; k++ {
+		s.files[k].pages = nil
+	}
 	return nil
 }
 
-// release takes out of the list all files that hold nothing behind the start of
-// the log, but for the newest keep of them and those whose next one was begun
+// release takes out of the list all files that hold nothing behind an entry that
+// an image has, but for the newest keep of them and those whose next one was begun
 // after youngest, and returns their numbers and sizes, oldest first.
-func (s *store) release(keep int, youngest int64) []logFile {
+func (s *store) release(index uint64, keep int, youngest int64) []logFile {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := 0
-	for n+1 < len(s.files) && s.files[n+1].before.Index <= s.base.Index {
-		s.files[n].pages = nil
+	for n+1 < len(s.files) && s.files[n+1].before.Index <= index {
 		n++
 	}
 	n = max(0, n-keep)

@@ -34,7 +34,13 @@ func (m *Metalogger) prune() error {
 	if list, err = image.List(m.cfg.Dir); err != nil || len(list) == 0 {
 		return err
 	}
-	if oldest := list[len(list)-1].Index; oldest <= m.log.Status().Applied {
+	applied := m.log.Status().Applied
+	if recent := list[min(len(list), imagesKept)-1].Index; recent <= applied { // else memory would grow with the history
+		if err := m.log.Forget(recent); err != nil {
+			return err
+		}
+	}
+	if oldest := list[len(list)-1].Index; oldest <= applied {
 		return m.log.CompactOld(oldest, keep)
 	}
 	return nil
