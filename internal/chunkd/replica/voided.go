@@ -47,7 +47,9 @@ func (v *Voided) Add(m *wire.VoidTokens) {
 		v.roots, v.leases = map[inode.Ino]issued{}, map[chunk.ID]floors{}
 	}
 	if m.All {
-		v.all.raise(m.Epoch, m.Serial)
+		if v.all.raise(m.Epoch, m.Serial); !v.all.before(v.newest) { // no lease voids more than that
+			v.leases, v.older = map[chunk.ID]floors{}, nil
+		}
 	}
 	for _, r := range m.Roots {
 		floor := v.roots[r.Root]

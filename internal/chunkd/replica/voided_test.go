@@ -50,4 +50,10 @@ func TestVoided(t *testing.T) {
 		}
 	}
 	check("an open lease that is not as old", 3, 2, first+many-leasesKept, here, true, true)
+
+	v.Add(&wire.VoidTokens{Epoch: 2, All: true, Serial: first + many - 2})
+	check("a lease that has ended after a late greeting", first+many-1, 2, first+many-1, here, false, true)
+	if v.Add(&wire.VoidTokens{Epoch: 3, All: true}); len(v.leases)+len(v.older) > 0 {
+		t.Error("the leases of an earlier leader are kept")
+	}
 }
