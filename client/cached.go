@@ -12,16 +12,16 @@ import (
 
 // A new leader is told by name only of the active nodes. It gets a filter of all others, and asks for their list later.
 
-// activeSet has the inodes of the active nodes. mu is a leaf.
-type activeSet struct {
+// inodeSet has the inodes of some nodes. mu is a leaf.
+type inodeSet struct {
 	mu   sync.Mutex
 	inos map[inode.Ino]struct{}
 }
 
-func (s *activeSet) set(ino inode.Ino, active bool) {
+func (s *inodeSet) set(ino inode.Ino, in bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if active {
+	if in {
 		s.inos[ino] = struct{}{}
 	} else {
 		delete(s.inos, ino)
@@ -30,6 +30,10 @@ func (s *activeSet) set(ino inode.Ino, active bool) {
 
 // noteActive follows each change of a node. mu is held.
 func (n *node) noteActive() {
+	if n.caps.Held() != 0 && !n.granted {
+		n.granted = true
+		n.c.table.granted.set(n.ino, true)
+	}
 	active := n.early > 0 || reconnect.MustName(wire.Held{Rights: n.caps.Held(), Open: n.opens > 0 || n.told})
 	if active != n.active {
 		n.active = active
@@ -57,11 +61,13 @@ func (t *table) allActive() []*node {
 func (t *table) filter() inode.Filter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f := inode.NewFilter(len(t.nodes) + len(t.evicted))
+	t.granted.mu.Lock()
+	defer t.granted.mu.Unlock()
+	f := inode.NewFilter(len(t.granted.inos) + len(t.evicted))
 	for _, e := range t.evicted {
 		f.Add(e.ino)
 	}
-	for ino := range t.nodes {
+	for ino := range t.granted.inos {
 		f.Add(ino)
 	}
 	return f

@@ -27,11 +27,12 @@ type node struct {
 
 	proto fileproto.Inode // runs the protocol on caps, known, attr, dead and data
 
-	use    cacheUse
-	active bool // it is in table.active
-	caps   caps.State
-	known  bool       // attr was filled under a capability that is still held
-	attr   inode.Attr // with the local changes that W allows
+	use     cacheUse
+	active  bool // it is in table.active
+	granted bool // it is in table.granted
+	caps    caps.State
+	known   bool       // attr was filled under a capability that is still held
+	attr    inode.Attr // with the local changes that W allows
 
 	early   int   // early changes that speak of it and are not logged yet
 	setting int   // those of them that change its attributes, links among them

@@ -37,9 +37,8 @@ type cacheUse struct {
 
 // evictedNode is what is left of a node that was evicted with a capability.
 type evictedNode struct {
-	ino   inode.Ino
-	use   cacheUse
-	pages bool
+	ino inode.Ino
+	use cacheUse
 }
 
 // relied notes a use of a capability. mu is held.
@@ -60,7 +59,7 @@ func (n *node) unusedFor() (ticks uint32, lapsed bool) {
 
 // hasPages reports whether the kernel may have pages of the file. Of an inherited node that is not known. mu is held.
 func (n *node) hasPages() bool {
-	return n.use.pages || n.keep && (!n.known || n.attr.Size > 0) || !n.known && n.dir == nil && n.caps.Held() != 0
+	return n.use.pages || n.keep && !n.dead && (!n.known || n.attr.Size > 0) || !n.known && n.dir == nil && n.caps.Held() != 0
 }
 
 // idleCache reports whether the node has not been used for long enough to go. mu is held.
@@ -137,7 +136,7 @@ func (c *Client) candidates(want func(*node) bool) (list []evictedNode) {
 // revocation that came meanwhile would not wait until the kernel has been told. mu is held.
 func (n *node) mayGo() bool {
 	return n.pins.Load() == 1 && !n.active && !n.held && !n.c.finishing() &&
-		(n.dir == nil || len(n.dir.voided) == 0 && (n.dir.lent == 0 || n.c.now() >= n.dir.lent+lentSlack))
+		(n.dir == nil || n.dir.lent == 0 || n.c.now() >= n.dir.lent+lentSlack)
 }
 
 func (c *Client) giveBackSome(list []evictedNode, want func(*node) bool) {

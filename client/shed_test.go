@@ -1,7 +1,9 @@
 package client
 
 import (
+	"errors"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -114,5 +116,41 @@ func TestScanSparesWhatIsUsed(t *testing.T) {
 		if i := slices.IndexFunc(used, func(ino inode.Ino) bool { return !slices.Contains(held, ino) }); i >= 0 {
 			t.Errorf("used file %d was displaced", i)
 		}
+	}
+}
+
+// TestRemovedNodesGo: neither the pages of a removed file nor the names of a removed directory keep its node.
+func TestRemovedNodesGo(t *testing.T) {
+	cl := startPatient(t)
+	c := cl.connect(func(cfg *Config) { cfg.Notify = new(toldKernel) })
+	dir, err := c.Make(bg, wire.Make{Parent: c.Root(), Name: "d", What: inode.Dir, Mode: 0o755})
+	noError(t, err)
+	_, f, err := c.Create(bg, wire.Make{Parent: dir.Attr.Ino, Name: "f", Mode: 0o644}, syscall.O_RDWR)
+	noError(t, err)
+	_, err = f.WriteAt(bg, []byte("x"), 0, WriteFlags{Sync: true})
+	noError(t, errors.Join(err, f.Close(), c.Remove(bg, dir.Attr.Ino, "f", false), c.Remove(bg, c.Root(), "d", true)))
+	c.withNode(dir.Attr.Ino, func(n *node) { n.dir.lent = -lentSlack })
+	eventually(t, "the nodes go", func() bool {
+		c.withNode(f.Ino(), func(n *node) {
+			if n.hasPages() && n.dead {
+				t.Error("a removed file has pages")
+			}
+		})
+		pass(c, uint32(c.ses.Lease()/time.Second)+unusedTicks)
+		return !c.table.has(dir.Attr.Ino) && !c.table.has(f.Ino())
+	})
+}
+
+// TestFilterHasOnlyWhatWasGranted: a scan beyond the masters' budget leaves nodes that a new leader need not hear of.
+func TestFilterHasOnlyWhatWasGranted(t *testing.T) {
+	cl := startPatient(t)
+	dir, files := makeMany(t, cl, "d", 10)
+	c := cl.connect(nil)
+	listAll(t, c, dir)
+	for ino := range inode.Ino(1000) {
+		c.table.get(1<<30 + ino).unpin()
+	}
+	if f := c.table.filter(); f.Capacity() > 20 || slices.ContainsFunc(files, func(ino inode.Ino) bool { return !f.Has(ino) }) {
+		t.Errorf("a filter for %d inodes: %x", f.Capacity(), f)
 	}
 }

@@ -20,12 +20,14 @@ type table struct {
 	ticks   atomic.Uint32 // see shed.go
 	names   atomic.Int64  // names cached in all directories
 
-	active activeSet
+	active  inodeSet
+	granted inodeSet // the nodes that have ever held a capability
 }
 
 func newTable(c *Client, limit int64) *table {
 	t := &table{
-		c: c, nodes: make(map[inode.Ino]*node), active: activeSet{inos: make(map[inode.Ino]struct{})},
+		c: c, nodes: make(map[inode.Ino]*node),
+		active: inodeSet{inos: make(map[inode.Ino]struct{})}, granted: inodeSet{inos: make(map[inode.Ino]struct{})},
 		byUse: lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
 	}
 	t.limit.Store(limit)
@@ -100,7 +102,8 @@ func (t *table) evict() {
 			t.byUse.Unlink(n)
 			t.byUse.Front(n)
 		} else if t.remove(n); n.caps.Held() != 0 {
-			t.evicted = append(t.evicted, evictedNode{n.ino, n.use, n.hasPages()})
+			n.use.pages = n.hasPages()
+			t.evicted = append(t.evicted, evictedNode{n.ino, n.use})
 		}
 		n = next
 	}
@@ -123,6 +126,9 @@ func (t *table) remove(n *node) {
 	n.setMark(false)
 	if n.active {
 		t.active.set(n.ino, false)
+	}
+	if n.granted {
+		t.granted.set(n.ino, false)
 	}
 	if n.saved.record != nil {
 		t.c.state.Inodes.Remove(n.saved.key)
@@ -149,7 +155,8 @@ func (t *table) revive(most int) (nodes []*node, more bool) {
 		if t.nodes[e.ino] == nil {
 			n := newNode(t.c, e.ino)
 			n.use = e.use
-			n.use.pages = e.pages
+			n.granted = true
+			t.granted.set(e.ino, true)
 			n.pins.Add(1)
 			t.nodes[e.ino], nodes = n, append(nodes, n)
 			t.byUse.Front(n)

@@ -93,7 +93,8 @@ func (n *node) ask(ctx context.Context, req, reply wire.Message, install func(*s
 
 // changeable says whether names in the directory may be changed early. mu is held.
 func (n *node) changeable() bool {
-	return n.can(inode.W) && n.can(inode.D) && n.known && !n.orphan && !n.dead && !n.guarded() && n.directory().listing == 0
+	return n.can(inode.W) && n.can(inode.D) && n.known && !n.orphan && !n.dead && !n.guarded() && n.directory().listing == 0 &&
+		!n.c.table.crowded() // each change leaves a name
 }
 
 // renamed notes in a directory's attributes that its names have changed. mu is held.

@@ -21,7 +21,7 @@ const (
 	replyGrace = 5 * time.Millisecond
 	// sweepAt is the least number of remembered directories in a shard at
 	// which those that are neither busy nor hot are forgotten.
-	sweepAt = 1024
+	sweepAt = 32
 )
 
 const dirShards = 32
