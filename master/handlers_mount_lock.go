@@ -123,7 +123,10 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 	}
 	lost := map[holder]bool{} // an owner loses all its locks on a file
 	swept := map[inode.Ino]bool{}
-	for _, h := range m.Locks {
+	for i, h := range m.Locks {
+		if i > 0 && len(lost) == 0 && h.Ino == m.Locks[i-1].Ino && h.Type == m.Locks[i-1].Type && l.locks.Expects(s.id) {
+			continue // it fares as the one before
+		}
 		if k := (holder{h.Ino, h.Owner, h.Flock}); (s.confined() || s.yielded[h.Ino]) && !lost[k] && s.lostLock(l, &h) {
 			lost[k], unlocked = true, append(unlocked, h)
 			if !swept[h.Ino] {

@@ -11,7 +11,7 @@ import (
 
 // To enter a lock takes microseconds, and the sessions of a cluster may reclaim millions at once. So the table keeps a long
 // list of claims as it came, and enters it in steps. Whatever looks at a file has the claims on that file entered first.
-// Only Each and From show less meanwhile.
+// Only Each, From and Files show less meanwhile.
 
 // leastBacklog is the shortest list that is worth it.
 const leastBacklog = 256
@@ -20,6 +20,7 @@ const leastBacklog = 256
 type backlog struct {
 	session *session
 	claims  []lockset.Lock
+	files   inode.Filter // saves a search in each of a thousand backlogs
 }
 
 // backlogs are those of a Table.
@@ -44,7 +45,11 @@ func (t *Table) Postpone(session uint64, tenant string, claims []lockset.Lock) b
 		return false
 	}
 	t.countBacklog(s, len(claims))
-	t.backlogs.list = append(t.backlogs.list, &backlog{s, claims})
+	b := &backlog{s, claims, inode.NewFilter(len(claims))}
+	for _, c := range claims {
+		b.files.Add(c.Ino)
+	}
+	t.backlogs.list = append(t.backlogs.list, b)
 	r.forget(session)
 	return true
 }
@@ -58,8 +63,8 @@ func claimOf(session uint64, c lockset.Lock) Request {
 	return Request{Ino: c.Ino, Flock: c.Flock, Lock: Lock{Owner{session, c.Owner}, c.Pid, Type(c.Type), c.Start, c.End}}
 }
 
-// Settle enters up to n postponed claims.
-func (t *Table) Settle(n int) {
+// Settle enters up to n postponed claims, and reports whether more are left.
+func (t *Table) Settle(n int) (more bool) {
 	for b := &t.backlogs; n > 0 && len(b.list) > 0; {
 		first := b.list[0]
 		part := first.claims[:min(n, len(first.claims))]
@@ -68,6 +73,7 @@ func (t *Table) Settle(n int) {
 			b.list = slices.Delete(b.list, 0, 1)
 		}
 	}
+	return len(t.backlogs.list) > 0
 }
 
 // TakeRefused returns the sessions of which a postponed claim has met another lock since the last call. They have lost
@@ -83,22 +89,15 @@ func (t *Table) settleFile(ino inode.Ino) {
 		return
 	}
 	for _, b := range t.backlogs.list {
+		if !b.files.Has(ino) {
+			continue
+		}
 		from, _ := slices.BinarySearchFunc(b.claims, ino, func(c lockset.Lock, ino inode.Ino) int { return cmp.Compare(c.Ino, ino) })
 		to := from
 		for to < len(b.claims) && b.claims[to].Ino == ino {
 			to++
 		}
 		t.enter(b.session, b.claims[from:to])
-	}
-}
-
-// settleTenants enters the postponed claims of all sessions that have a tenant.
-func (t *Table) settleTenants() {
-	for _, b := range t.backlogs.list {
-		if b.session.tenant.name != "" {
-			t.enter(b.session, b.claims)
-			b.claims = nil
-		}
 	}
 }
 

@@ -59,12 +59,8 @@ func (t *Table) Holds(r *Request) bool {
 	return false
 }
 
-// Files counts the files that have locks, once for each kind. It may lack those that only sessions without a tenant have
-// postponed claims on.
-func (t *Table) Files() int {
-	t.settleTenants()
-	return len(t.list)
-}
+// Files counts the files that have locks, once for each kind. It lacks those with claims that Settle has yet to enter.
+func (t *Table) Files() int { return len(t.list) }
 
 // FileAt is the file at a place below Files. Files only move to lower places, so a caller that goes from the last place
 // to the first meets each one that has locks all the time, however the table changes meanwhile.

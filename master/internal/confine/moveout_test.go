@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/lockset"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
@@ -163,4 +164,21 @@ func TestKnownRootsFollowTheSessions(t *testing.T) {
 		change(f, mt)
 		is(t, "stays inside after "+name, f.m.staysInside(up), false)
 	}
+}
+
+// TestSweepEntersClaimsInSteps: the sweeper comes to locks that were just reclaimed, without entering them all at once.
+func TestSweepEntersClaimsInSteps(t *testing.T) {
+	f := newFixture(t)
+	holder := f.mount(auth.Rule{})
+	claims := make([]lockset.Lock, 3*SweepStep)
+	for i := range claims {
+		claims[i] = lockset.Lock{Ino: f.file, Type: lockset.Read, Start: 2 * uint64(i), End: 2 * uint64(i)}
+	}
+	f.m.locks.Expect(holder.id)
+	is(t, "the claims are postponed", f.m.locks.Postpone(holder.id, "tenant", claims), true)
+	f.rename("/own/d", "/other/d", 0).apply()
+	f.Step()
+	is(t, "claims are left after one step", f.m.locks.Settle(0), true)
+	f.Run()
+	is(t, "the holder learns of its loss", holder.lostLock, true)
 }

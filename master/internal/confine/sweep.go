@@ -1,6 +1,7 @@
 package confine
 
 import (
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -17,6 +18,9 @@ type sweeper struct {
 	locks  int        // files with locks that are still to be looked at
 	posted bool       // the next step is in the inbox
 }
+
+// allLocks is sweeper.locks until the table has entered all claims.
+const allLocks = math.MaxInt
 
 func (w *sweeper) busy() bool { return len(w.queue) > 0 || w.locks > 0 }
 
@@ -70,7 +74,7 @@ func (m *Manager) beginSweep(s *Session) {
 
 // sweepLocks has all locks looked at.
 func (m *Manager) sweepLocks() {
-	m.sweeper.locks = m.locks.Files()
+	m.sweeper.locks = allLocks
 	m.postSweep()
 }
 
@@ -99,7 +103,8 @@ func (m *Manager) Sweep() (more bool) {
 			s.sweep = swept
 		}
 	}
-	for left := SweepStep; left > 0 && w.locks > 0; {
+	settled := w.locks != allLocks || !m.locks.Settle(SweepStep)
+	for left := SweepStep; settled && left > 0 && w.locks > 0; {
 		if w.locks = min(w.locks, m.locks.Files()) - 1; w.locks < 0 {
 			w.locks = 0
 			break
