@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"net"
 	"sync"
 	"time"
 
@@ -11,14 +12,16 @@ import (
 // flow is whom a request is for. The zero flow is the cluster's own work.
 type flow struct {
 	session uint64
-	guest   *guest     // so that a credential cannot use up the turns of another one's session
-	conn    *link.Conn // in place of the session, which a mount of 0.4.0 does not name
+	guest   *guest // so that a credential cannot use up the turns of another one's session
+	host    string // in place of the session, which a mount of 0.4.0 does not name
 }
 
 // flowOf is the flow of a request that has come on a connection and names a session.
 func flowOf(c *link.Conn, session uint64) flow {
 	if session == 0 {
-		return flow{conn: c}
+		_, addr := c.Peer()
+		host, _, _ := net.SplitHostPort(addr)
+		return flow{guest: guestOf(c), host: host}
 	}
 	return flow{session: session, guest: guestOf(c)}
 }

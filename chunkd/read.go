@@ -58,7 +58,7 @@ func (s *Server) read(r *link.Request) {
 		return
 	}
 	m.Background = m.Background && !wire.IsBound(m.Token) // a guest must not fill the lane of repairs
-	if a := s.throttle.of(r.Conn(), false); a != nil && s.holdRead(a, r.Conn(), g.flow(), g.price(), g.queue) {
+	if a := s.throttle.of(r.Conn(), false); a != nil && s.holdRead(a, r.Conn(), g.flow(), g.price(), g.resume) {
 		return
 	}
 	if g.batches() {
@@ -76,6 +76,17 @@ func (g *reading) price() int {
 		return 0
 	}
 	return int(g.m.Len)
+}
+
+// resume goes on with a read that has waited for a limit.
+func (g *reading) resume() {
+	if err := g.r.Conn().Err(); err != nil {
+		g.s.refuse(g.r, err)
+		g.recycle()
+		return
+	}
+	g.begin = time.Now()
+	g.queue()
 }
 
 func (g *reading) queue() {

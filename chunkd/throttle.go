@@ -43,13 +43,21 @@ type account struct {
 	accountKey
 
 	mu          sync.Mutex // a leaf
-	core        fair.Account[flow, func()]
+	core        fair.Account[flow, heldRequest]
 	leader      *link.Conn
 	epoch       uint64
 	resets      int // so that the answer to an older charge does not count
 	exempt      []uint64
 	exemptUntil time.Duration
 }
+
+// heldRequest waits for an account.
+type heldRequest struct {
+	resume func()
+	reader *link.Conn // of a read, which ends with it; nil: a write, which is stored already
+}
+
+func (h heldRequest) void() bool { return h.reader != nil && h.reader.Err() != nil }
 
 // set puts the limits of a leader in force, in place of all others.
 func (t *throttle) set(leader *link.Conn, epoch uint64, list []wire.LimitedKey) {
@@ -61,6 +69,7 @@ func (t *throttle) set(leader *link.Conn, epoch uint64, list []wire.LimitedKey) 
 			if key := (accountKey{k.Key, i == 1}); rate > 0 {
 				if next[key] = old[key]; next[key] == nil {
 					next[key] = &account{accountKey: key}
+					next[key].core.Void = heldRequest.void
 				}
 				next[key].reset(leader, epoch, rate)
 			}
@@ -115,10 +124,10 @@ func (a *account) reset(leader *link.Conn, epoch, rate uint64) {
 	a.settle()
 }
 
-// holds reports whether a request has to wait. Then resume is called, perhaps before holds returns, and must not block.
-func (a *account) holds(who flow, bytes int, resume func()) bool {
+// holds reports whether a request has to wait. Then it is resumed, perhaps before holds returns, which must not block.
+func (a *account) holds(who flow, bytes int, h heldRequest) bool {
 	a.mu.Lock()
-	passes := a.core.Add(who, resume, int64(bytes), time.Since(processStart))
+	passes := a.core.Add(who, h, int64(bytes), time.Since(processStart))
 	a.settle()
 	return !passes
 }
@@ -126,7 +135,7 @@ func (a *account) holds(who flow, bytes int, resume func()) bool {
 // owe counts bytes that were not known beforehand. Later requests wait for them. a may be nil.
 func (a *account) owe(who flow, bytes int) {
 	if a != nil {
-		a.holds(who, bytes, func() {})
+		a.holds(who, bytes, heldRequest{resume: func() {}})
 	}
 }
 
@@ -139,7 +148,7 @@ func (a *account) overrun() bool {
 
 // settle resumes the requests that may go on, and pays what is due. mu is held, and released.
 func (a *account) settle() {
-	var ready []func()
+	var ready []heldRequest
 	now := time.Since(processStart)
 	for f, ok := a.core.Next(now); ok; f, ok = a.core.Next(now) {
 		ready = append(ready, f)
@@ -155,7 +164,7 @@ func (a *account) settle() {
 	}
 	a.mu.Unlock()
 	for _, f := range ready {
-		f()
+		f.resume()
 	}
 }
 
@@ -178,27 +187,29 @@ func (a *account) pay(leader *link.Conn, c fair.Charge, alone time.Duration, res
 
 // hold is account.holds for a request that is under way. While it waits it does not count as load of this server. If the
 // account is overrun, passed is closed when the wait is over; else it is nil.
-func (s *Server) hold(a *account, who flow, bytes int, resume func()) (passed chan struct{}, held bool) {
+func (s *Server) hold(a *account, who flow, bytes int, h heldRequest) (passed chan struct{}, held bool) {
 	var over chan struct{}
 	if a.overrun() {
 		over = make(chan struct{})
 	}
 	s.met.queue.Add(-1)
-	if held = a.holds(who, bytes, func() {
+	resume := func() {
 		s.met.queue.Add(1)
-		if resume(); over != nil {
+		if h.resume(); over != nil {
 			close(over)
 		}
-	}); !held {
+	}
+	if !a.holds(who, bytes, heldRequest{resume, h.reader}) {
 		s.met.queue.Add(1)
 		return nil, false
 	}
 	return over, true
 }
 
-// holdRead reports whether a read has to wait for its account. It runs on the read goroutine.
+// holdRead reports whether a read has to wait for its account. It runs on the read goroutine. resume must read nothing if c
+// has ended.
 func (s *Server) holdRead(a *account, c *link.Conn, who flow, bytes int, resume func()) bool {
-	passed, held := s.hold(a, who, max(bytes, leastPrice), resume)
+	passed, held := s.hold(a, who, max(bytes, leastPrice), heldRequest{resume, c})
 	if passed != nil {
 		s.readNoFurther(c, passed)
 	}
@@ -215,7 +226,7 @@ func (w *writing) holdAnswer(a *account) (passed chan struct{}, held bool) {
 		w.step()
 		w.drop()
 	}
-	if passed, held = w.s.hold(a, flowOf(w.r.Conn(), w.m.Session), bytes, resume); !held {
+	if passed, held = w.s.hold(a, flowOf(w.r.Conn(), w.m.Session), bytes, heldRequest{resume: resume}); !held {
 		resume()
 	}
 	return passed, held

@@ -30,6 +30,7 @@ type throttle struct {
 	machine limits.Limits
 	rates   auth.Rates
 	conn    *link.Conn // on which they have come, and with which they end
+	delays  bool       // the last ones were for writes or operations
 }
 
 // serveThrottle answers wire.Throttle.
@@ -44,7 +45,7 @@ func (c *Client) serveThrottle(r *link.Request) {
 	t, conn := &c.throttle, r.Conn()
 	t.mu.Lock()
 	first := t.conn != conn
-	t.rates, t.conn = m.Rates, conn
+	t.rates, t.conn, t.delays = m.Rates, conn, m.Rates.Write > 0 || m.Rates.Ops > 0
 	c.resizeBuffers()
 	t.mu.Unlock()
 	if !c.spawn(func() {
@@ -87,9 +88,9 @@ func (c *Client) unthrottleAfter(conn *link.Conn) {
 // only when nothing gets on any more: a limit must not cost accepted writes.
 func (c *Client) outlastLimits(ctx context.Context) (context.Context, context.CancelFunc) {
 	c.throttle.mu.Lock()
-	r := c.throttle.rates
+	delays := c.throttle.delays
 	c.throttle.mu.Unlock()
-	if r.Write == 0 && r.Ops == 0 {
+	if !delays {
 		return ctx, func() {}
 	}
 	progress := func() uint64 {

@@ -95,6 +95,9 @@ func (q *Remote) take(reply *link.Reply) {
 func (q *Remote) resume(ctx context.Context) bool {
 	caller.Waits(ctx)
 	patience := hedgeAfter(q.order[0])
+	if v := q.order[0]; v.Throttled() && !v.Suspect() { // a second request would only be paid for, too
+		q.late = false
+	}
 	if q.late {
 		q.waited, patience = time.Duration(q.r.now()-q.began), 0
 	}

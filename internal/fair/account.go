@@ -17,6 +17,8 @@ const (
 //
 // The zero Account has no limit.
 type Account[Flow comparable, Item any] struct {
+	Void func(Item) bool // reports whether a request will not be carried out; nil: none is
+
 	rate    uint64 // bytes a second
 	servers int    // that have paid lately
 	until   time.Duration
@@ -40,7 +42,7 @@ type Charge struct{ Bytes, Exempted uint64 }
 
 // Reset sets the rate, and forgets what is owed and the Charge under way. What waits stays.
 func (a *Account[Flow, Item]) Reset(rate uint64) {
-	*a = Account[Flow, Item]{rate: rate, queue: a.queue, waiting: a.waiting}
+	*a = Account[Flow, Item]{Void: a.Void, rate: rate, queue: a.queue, waiting: a.waiting}
 }
 
 // Rate is the limit.
@@ -78,9 +80,12 @@ func (a *Account[Flow, Item]) Add(flow Flow, item Item, bytes int64, now time.Du
 	return false
 }
 
-// Next returns a waiting request that may go on now.
+// Next returns a waiting request that may go on now, or is void and costs nothing.
 func (a *Account[Flow, Item]) Next(now time.Duration) (item Item, ok bool) {
-	if a.queue.Empty() || !a.spend(a.queue.Peek().bytes, now) {
+	if a.queue.Empty() {
+		return item, false
+	}
+	if p := a.queue.Peek(); (a.Void == nil || !a.Void(p.item)) && !a.spend(p.bytes, now) {
 		return item, false
 	}
 	_, p, _ := a.queue.Pop(nil)

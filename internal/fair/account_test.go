@@ -176,3 +176,15 @@ func TestExemptFlowIsPaidForLater(t *testing.T) {
 		t.Error("a request still waits without a limit")
 	}
 }
+
+func TestVoidRequestsCostNothing(t *testing.T) {
+	a := Account[int, string]{Void: func(item string) bool { return item == "void" }}
+	a.Reset(1000)
+	a.Add(1, "void", 1e6, 0)
+	a.Add(1, "wanted", 500, 0)
+	first, _ := a.Next(0)
+	_, more := a.Next(0)
+	if c, _ := a.Due(0); first != "void" || more || c.Bytes != 500 || a.Waiting() != 500 {
+		t.Errorf("%q comes first, and %d bytes are due", first, c.Bytes)
+	}
+}

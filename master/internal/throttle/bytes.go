@@ -22,8 +22,9 @@ func (m *Manager) Charge(from Server, c *wire.Charge) *wire.ChargeReply {
 	}
 	if t.settling == 0 {
 		limit.Overdraw(c.Exempted, debtMost, now)
-		if wait = limit.Take(c.Bytes, now); c.Exempted > 0 {
-			t.repaid = max(t.repaid, now+wait)
+		// What is exempt during a stand-still stays in the bucket for the next one. Between the two, requests are served.
+		if wait = limit.Take(c.Bytes, now); c.Exempted > 0 && now >= t.repaid+2*wakeEvery {
+			t.repaid = now + wait
 		}
 		limit.used += c.Bytes + c.Exempted
 		limit.delays(wait, now)
@@ -40,9 +41,9 @@ func (m *Manager) Charge(from Server, c *wire.Charge) *wire.ChargeReply {
 
 // Repaid is when, by Host.Nanos, the credential of a mount will have earned the bytes that were exempt.
 // Until then its mounts acquire no file: else two of them could take one from each other, and be exempt for ever. It is 0
-// while the mount is exempt.
+// for a mount that passes.
 func (m *Manager) Repaid(who Mount) int64 {
-	if t := m.tenants[who.Credential]; t != nil && !t.exempts(who.Session) {
+	if t := m.tenants[who.Credential]; t != nil && !m.passes(t, who.Session) {
 		return int64(t.repaid)
 	}
 	return 0

@@ -14,6 +14,7 @@ import (
 const (
 	// exemptAfter is when a call is late. Most depend on nothing, and are answered before.
 	exemptAfter = 10 * time.Millisecond
+	stuckAfter  = 200 * time.Millisecond // see passes
 	renewEvery  = wire.ExemptMillis * time.Millisecond / 4
 	// debtMost bounds how long a credential stands still for what was exempt. A mount's other programs run at full
 	// speed meanwhile, and its answer may wait for a sick chunkserver.

@@ -45,7 +45,7 @@ func (m *Manager) Hold(who Mount, kind wire.Kind, overtakes bool, serve func()) 
 	switch {
 	case t == nil || !q.counts && (overtakes || t.held.Len(who.Session) == 0):
 		return false
-	case t.exempts(who.Session) || t.held.Empty() && t.opsWait(m.now()) == 0:
+	case m.passes(t, who.Session) || t.held.Empty() && t.opsWait(m.now()) == 0:
 		m.pay(t, q)
 		return false
 	}
@@ -70,8 +70,11 @@ func (m *Manager) Flush(who Mount) {
 	}
 }
 
-func (t *tenant) exempts(session uint64) bool {
-	return slices.ContainsFunc(t.exempt, func(who Mount) bool { return who.Session == session })
+// passes reports whether the requests of a mount go past the limit, since it is exempt. During a stand-still they do so
+// only when the call is stuck: else each file that another mount reads would let the next one be made.
+func (m *Manager) passes(t *tenant, session uint64) bool {
+	return slices.ContainsFunc(t.exempt, func(who Mount) bool { return who.Session == session }) &&
+		(t.repaid <= m.now() || m.now()-*m.awaited[session].calls[0] >= stuckAfter)
 }
 
 // opsWait is how long operations wait. They do so for bytes that were exempt, too: a new file comes with W, and so with the
@@ -93,7 +96,7 @@ func (m *Manager) pay(t *tenant, q request) {
 // release serves the requests that need wait no longer.
 func (m *Manager) release(t *tenant) {
 	for {
-		may := t.exempts
+		may := func(session uint64) bool { return m.passes(t, session) }
 		if t.opsWait(m.now()) == 0 {
 			may = nil
 		}

@@ -193,3 +193,32 @@ func TestNothingIsServedAfterTheTerm(t *testing.T) {
 		t.Errorf("served %v", f.served)
 	}
 }
+
+func TestExemptionBuysNoFurtherFile(t *testing.T) {
+	f := newFixture(auth.Rates{Write: 1e6})
+	f.Charge(new(server), &wire.Charge{Key: key, Write: true, Exempted: 5e6})
+	f.ask(one, wire.KindMake, false, "make", 1)
+	answered := f.Await(one)
+	f.pass(stuckAfter / 2)
+	if answered(); f.count("make") > 0 {
+		t.Error("a revocation lets a create pass, though it does not depend on it")
+	}
+	f.Await(one)
+	if f.pass(2 * stuckAfter); f.count("make") != 1 || f.Repaid(one) != 0 || f.Repaid(two) == 0 {
+		t.Error("a revocation that is stuck still waits for the limit")
+	}
+}
+
+func TestStandStillEnds(t *testing.T) {
+	f := newFixture(auth.Rates{Write: 1e6})
+	exempted := &wire.Charge{Key: key, Write: true, Exempted: 5e6}
+	f.Charge(new(server), exempted)
+	f.ask(two, wire.KindLookup, false, "lookup", 1)
+	for range debtMost / time.Second {
+		f.pass(time.Second)
+		f.Charge(new(server), exempted)
+	}
+	if f.count("lookup") != 1 {
+		t.Error("the exemptions of one mount stop another for ever")
+	}
+}

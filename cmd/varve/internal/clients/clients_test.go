@@ -44,6 +44,7 @@ func TestRuleFlags(t *testing.T) {
 		"--read-limit 1Gbit/s":                    "with a unit",
 		"--read-limit 2GB/h":                      "with a unit",
 		"--read-limit=":                           "with a unit",
+		"--write-limit 10gb/s":                    "looks like bits",
 		"--write-limit 10Gb/s":                    "looks like bits",
 		"--write-limit 0MB/s":                     "the lowest limit is 100KB/s",
 		"--ops-limit 5MB/s":                       "a whole number",

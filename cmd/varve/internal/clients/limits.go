@@ -41,7 +41,7 @@ func parseByteRate(text string) (uint64, error) {
 	switch {
 	case err != nil || notBare == nil:
 		return 0, errors.New("write bytes a second with a unit, as 500MB/s or 2GiB/s, or " + noLimit)
-	case strings.HasSuffix(text, "b") && text != strings.ToLower(text): // as in Gb/s
+	case strings.HasSuffix(text, "b"): // as in Gb/s
 		return 0, errors.New("that looks like bits; write bytes a second, as 500MB/s or 2GiB/s")
 	case size < wire.LeastByteRate:
 		return 0, fmt.Errorf("the lowest limit is %s; %s takes it back", wire.LimitText("read", wire.LeastByteRate), noLimit)
