@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
 )
 
@@ -85,7 +87,8 @@ func quantiles(times []time.Duration) string {
 	return fmt.Sprintf("median %v, p99 %v of %d", times[len(times)/2].Round(grain), p99(times).Round(grain), len(times))
 }
 
-// The mount that is measured has dirsync, so each of its creates waits for the master.
+// The mount that is measured has dirsync, so each of its creates waits for the master. The others and their programs get
+// only the processor time that is left: on hosts of their own they would take none from it or from the master.
 func TestCreateBesideTwentyMounts(t *testing.T) {
 	if !measuring {
 		t.Skip("make fairness")
@@ -93,15 +96,27 @@ func TestCreateBesideTwentyMounts(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1, SessionLease: 10 * time.Second})
 	light := c.MountWith(t, rig.MountOptions{Options: "dirsync"}).Dir
 	t.Logf("a create alone: %s", quantiles(sample(t, 2*time.Second, creates(t, light+"/alone"))))
-	var steps []func(int) (int, error)
+	step := creates(t, light+"/beside")
 	for i := range 20 {
-		steps = append(steps, creates(t, fmt.Sprint(c.Mount(t), "/", i)))
+		m := c.MountWith(t, rig.MountOptions{})
+		p, err := process.Start(nil, filepath.Join(t.TempDir(), "log"), exec.Command("sh", "-c",
+			`chrt --all-tasks --idle --pid 0 "$0" && chrt --idle --pid 0 $$ && mkdir "$1" && cd "$1" && while :; do : >$((n += 1)); done`,
+			fmt.Sprint(m.Pid()), fmt.Sprint(m.Dir, "/", i)))
+		must(t, err)
+		t.Cleanup(p.Kill)
 	}
-	step, heavy := creates(t, light+"/beside"), startLoad(t, steps...)
+	files := func() uint64 {
+		a, err := c.Admin()
+		must(t, err)
+		defer a.Close()
+		st, err := a.Status(t.Context())
+		must(t, err)
+		return st.Inodes.Files
+	}
 	time.Sleep(time.Second)
-	before := heavy.done.Load()
+	before := files()
 	times := sample(t, 10*time.Second, step)
-	t.Logf("beside twenty mounts that make %d files a second: %s", (heavy.done.Load()-before)/10, quantiles(times))
+	t.Logf("beside twenty mounts that make %d files a second: %s", (files()-before)/10, quantiles(times))
 	if p99(times) > latency.Bound(50*time.Millisecond) {
 		t.Error("that is over 50 ms")
 	}

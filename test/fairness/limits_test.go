@@ -214,8 +214,8 @@ func stream(flags, size int) func(*testing.T, string) func(int) (int, error) {
 	}
 }
 
-// Three mounts work on three chunkservers. The rates are those that programs see, in the ten seconds that begin one
-// after the limit was set. Meanwhile another tenant reads what the first mount writes, and lists its directory.
+// Three mounts work on three chunkservers. The rates are those that programs see, in the ten seconds that begin two
+// after the limit was lowered. Meanwhile another tenant reads what the first mount writes, and lists its directory.
 func TestLimitsAreMet(t *testing.T) {
 	if !measuring {
 		t.Skip("make fairness")
@@ -236,7 +236,7 @@ func TestLimitsAreMet(t *testing.T) {
 }
 
 func (j job) measure(t *testing.T, c tenant, program, other string) {
-	c.limit(t, j.limit, j.rate)
+	c.limit(t, j.limit, 3*j.rate) // so that the streams do not reach their ends
 	var steps []func(int) (int, error)
 	for i := range 3 {
 		m := c.MountWith(t, rig.MountOptions{Credential: c.file, Program: program})
@@ -245,6 +245,8 @@ func (j job) measure(t *testing.T, c tenant, program, other string) {
 	}
 	l := startLoad(t, steps...)
 	time.Sleep(time.Second)
+	c.limit(t, j.limit, j.rate)
+	time.Sleep(2 * time.Second)
 	part := l.rate(10*time.Second) / float64(j.rate)
 	shown, began := c.throttled(t, j.limit), time.Now()
 	if j.limit == "ops" {
