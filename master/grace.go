@@ -22,16 +22,17 @@ type grace struct {
 	presumed    bool       // they hold what their summaries allow
 	lastEntry   int64      // the time of the last entry before this master led
 	locksLogged bool       // see logUnknownLocks
+
+	orphans map[uint64][]inode.Ino // that each session held when this master began to lead
 }
 
-// Claims are narrower than summaries. So a new leader waits for them for a moment, and for as long as mounts keep coming.
-const (
-	presumeAfter = 200 * time.Millisecond
-	presumeQuiet = 100 * time.Millisecond
-)
+// Claims are narrower than summaries, so a new leader waits for them for a moment. A thousand mounts take longer.
+const presumeAfter = 200 * time.Millisecond
 
 // inGrace tells whether some mount may hold what this leader does not know of.
 func (l *loop) inGrace() bool { return len(l.grace.missing) > 0 && !l.grace.presumed }
+
+func (l *loop) summariesHold() bool { return l.grace.exact && !l.chunks.Rollback.Behind() }
 
 // checkGrace follows the return or the expiry of a mount, and ends the grace time with the last one.
 func (l *loop) checkGrace() {
@@ -55,10 +56,7 @@ func (l *loop) checkGrace() {
 // presumeMissing ends the grace time although mounts are missing, unless one of them may write anywhere.
 func (l *loop) presumeMissing() {
 	g := &l.grace
-	if !l.inGrace() || !g.exact || l.chunks.Rollback.Behind() {
-		return
-	}
-	if l.now.Sub(g.since) < presumeAfter || l.now.Sub(g.lastBack) < presumeQuiet {
+	if !l.inGrace() || !l.summariesHold() || l.now.Sub(g.since) < presumeAfter {
 		return
 	}
 	var ids []uint64
@@ -74,8 +72,15 @@ func (l *loop) presumeMissing() {
 }
 
 func (l *loop) endGrace() {
-	for _, m := range state.MirrorsOf(l.st).All() { // a former leader may not have revoked what a root has shown before
-		l.caps.Holders(nil, m.Root, 0, inode.D)
+	l.grace.orphans = nil
+	roots := state.SnapsOf(l.st).Roots() // among them mirrors that were just promoted
+	for _, m := range state.MirrorsOf(l.st).All() {
+		roots = append(roots, m.Root)
+	}
+	for _, root := range roots {
+		if mayHaveSwitched(l.st, root) { // a former leader may not have revoked what it has shown before
+			l.caps.Holders(nil, root, 0, inode.D)
+		}
 	}
 	l.waits.Wake(wait.For(wait.GraceOver))
 	l.later(l.snapshots.Resume)

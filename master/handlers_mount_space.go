@@ -11,6 +11,7 @@ import (
 func (l *loop) ping(q *request, _ *wire.Ping) {
 	reply := &wire.PingReply{Unreserved: math.MaxInt64} // without chunkservers nothing is known
 	reply.Lacking, reply.TLSOnly = wire.Supported&^l.masterFeatures(), state.TLSRequired(l.st)
+	reply.Sessions = uint32(len(l.sessions))
 	room := l.chunks.Servers.Headroom()
 	if room.Known {
 		reply.Short, reply.Unreserved = room.Short, l.shareUnreserved(q.s, room.Unreserved)

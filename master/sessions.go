@@ -102,7 +102,7 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 		seen: l.now, root: state.RootOf(l.st, info.ID),
 		pending: map[uint64]*change{},
 	}
-	s.summary.narrowed = l.now
+	s.summary.narrowed, s.summary.looked = l.now, l.now
 	s.inherited = state.OutageOf(l.st, s.id)
 	s.expiredAt = s.inherited.Expired
 	if info.Credential != "" {
@@ -235,22 +235,30 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) []
 		Held: m.Held, Cached: m.Cached, Returning: returning, Late: late, Successor: m.Successor,
 	})
 	s.listing = cacheListing{}
-	l.releaseStale(s)
+	if returning {
+		l.releaseStale(s, l.grace.orphans[s.id])
+	} else if m.Session != 0 {
+		l.releaseStale(s, orphansBySession(l.st)[s.id])
+	}
 	return kept
 }
 
 // releaseStale gives up holds on orphans that the mount no longer has open.
-func (l *loop) releaseStale(s *session) {
-	var stale []inode.Ino
-	l.st.Orphans(func(ino inode.Ino, holds []uint64) bool {
-		if slices.Contains(holds, s.id) && !l.caps.IsOpen(s.id, ino) {
-			stale = append(stale, ino)
+func (l *loop) releaseStale(s *session, held []inode.Ino) {
+	if stale := slices.DeleteFunc(held, func(ino inode.Ino) bool { return l.caps.IsOpen(s.id, ino) }); len(stale) > 0 {
+		l.logFor(s, &state.ReleaseHold{Inos: stale}, nil)
+	}
+}
+
+func orphansBySession(st *state.State) map[uint64][]inode.Ino {
+	held := map[uint64][]inode.Ino{}
+	st.Orphans(func(ino inode.Ino, holds []uint64) bool {
+		for _, id := range holds {
+			held[id] = append(held[id], ino)
 		}
 		return true
 	})
-	if len(stale) > 0 {
-		l.logFor(s, &state.ReleaseHold{Inos: stale}, nil)
-	}
+	return held
 }
 
 // attach ties a session to the connection of q.

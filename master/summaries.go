@@ -25,6 +25,7 @@ type summarizing struct {
 	entries  int      // on their way to the changelog
 	withheld []func() // messages that wait for them
 	narrowed time.Time
+	looked   time.Time // also without room for a filter
 }
 
 // Widens is for grants.Mount.
@@ -79,7 +80,8 @@ func (l *loop) inOrder(s *session, send func()) {
 	send()
 }
 
-// narrowSummaries looks at the sessions whose turn has come, the one that has waited longest first.
+// narrowSummaries looks at the sessions whose turn has come, the one that has waited longest first. Among a thousand the
+// pace lets a filter wait for a minute. But a summary that allows writes everywhere must not.
 func (l *loop) narrowSummaries() {
 	if l.inGrace() || !l.mastersHave(wire.Release5) || l.chunks.Rollback.Behind() {
 		return
@@ -88,24 +90,25 @@ func (l *loop) narrowSummaries() {
 		l.narrowAt = earliest
 	}
 	var due []*session
+	passed := func(since time.Time) bool { return l.now.Sub(since) >= l.cfg.SessionLease/narrowEvery }
 	for _, s := range l.ordered {
-		if s.state == sessionAttached && s.summary.entries == 0 && len(s.pending) == 0 &&
-			l.now.Sub(s.summary.narrowed) >= l.cfg.SessionLease/narrowEvery {
+		if s.state == sessionAttached && s.summary.entries == 0 && len(s.pending) == 0 && passed(s.summary.narrowed) {
 			due = append(due, s)
 		}
 	}
 	slices.SortStableFunc(due, func(a, b *session) int { return a.summary.narrowed.Compare(b.summary.narrowed) })
 	for _, s := range due {
-		if l.narrowAt.After(l.now) {
-			return
+		if brief := l.narrowAt.After(l.now); !brief || passed(s.summary.looked) {
+			l.narrowSummary(s, brief)
 		}
-		l.narrowSummary(s)
 	}
 }
 
-func (l *loop) narrowSummary(s *session) {
-	s.summary.narrowed = l.now
-	if op := l.caps.Narrow(s.id, func(most int) ([]inode.Ino, bool) { return l.locks.FilesOf(s.id, most) }); op != nil {
+func (l *loop) narrowSummary(s *session, brief bool) {
+	if s.summary.looked = l.now; !brief {
+		s.summary.narrowed = l.now
+	}
+	if op := l.caps.Narrow(s.id, func(most int) ([]inode.Ino, bool) { return l.locks.FilesOf(s.id, most) }, brief); op != nil {
 		const listedCost = 8 // capabilities in a filter take as many bytes
 		l.narrowAt = l.narrowAt.Add(time.Duration(op.Cached.Capacity()+listedCost*len(op.Listed)) * narrowPace)
 		s.summary.entries++

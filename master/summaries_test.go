@@ -15,7 +15,7 @@ import (
 // narrow has the summary of a mount fitted twice, as after a lease in which it has asked for nothing.
 func (mt *mount) narrow(m *Master) (logged state.Summary) {
 	for range 2 {
-		onLoop(m, func(l *loop) { l.narrowSummary(l.sessions[mt.session.Session]) })
+		onLoop(m, func(l *loop) { l.narrowSummary(l.sessions[mt.session.Session], false) })
 		mt.must(&wire.Ping{}, nil) // its answer waits for the entry
 	}
 	onLoop(m, func(l *loop) { logged = state.SummaryOf(l.st, mt.session.Session) })
@@ -157,5 +157,42 @@ func TestStallsAreNamed(t *testing.T) {
 	}
 	if count(2 * delayWindow); named() {
 		t.Error("it is named for ever")
+	}
+}
+
+// TestBriefSummary: without room for its filter, the summary of a new mount still ceases to allow writes everywhere.
+func TestBriefSummary(t *testing.T) {
+	m := startMaster(t, lastingConfig(t, t.TempDir()))
+	a := newMount(t, m)
+	var logged state.Summary
+	onLoop(m, func(l *loop) {
+		l.narrowAt, l.sessions[a.session.Session].summary = l.now.Add(time.Hour), summarizing{}
+		l.narrowSummaries()
+	})
+	a.must(&wire.Ping{}, nil)
+	if onLoop(m, func(l *loop) { logged = state.SummaryOf(l.st, a.session.Session) }); logged.Any != inode.R|inode.D {
+		t.Errorf("the summary is %+v", logged)
+	}
+	if u := a.narrow(m); u.Any != 0 {
+		t.Errorf("with room it is %+v", u)
+	}
+}
+
+// TestFalsePositiveCostsNothing: what a filter has, but the summary does not allow, is not revoked.
+func TestFalsePositiveCostsNothing(t *testing.T) {
+	dir := t.TempDir()
+	m := startMaster(t, lastingConfig(t, dir))
+	a, b := newMount(t, m), newMount(t, m)
+	cached, other := b.mkfile(inode.Root, "cached").Ino, b.mkfile(inode.Root, "other").Ino
+	a.getattr(cached)
+	a.narrow(m)
+	kill(m)
+
+	m = startMaster(t, lastingConfig(t, dir))
+	a, b = a.againWithFilter(m, cached, other), b.againWithFilter(m)
+	b.must(chmodOf(cached), &wire.AttrReply{})
+	b.must(chmodOf(other), &wire.AttrReply{})
+	if a.recalled(cached) != 1 || a.recalled(other) != 0 {
+		t.Errorf("revocations: %+v", a.recalls)
 	}
 }

@@ -14,7 +14,7 @@ const (
 	leastPage     = 64                     // what a page costs at least, in capabilities
 	locksPerTick  = 8192
 
-	listAfter   = 10 // the lease, divided by this, passes before the first list is fetched: mounts send requests again first
+	listAfter   = 10 // the lease, divided by this, passes after the return of a mount before lists are fetched: requests come first
 	strayLeases = 2  // see grants.Manager.EndStrays
 )
 
@@ -33,11 +33,10 @@ func (l *loop) catchUpWithMounts() {
 			s.conn.Close() // the next SessionReply tells it
 		}
 	}
-	led := l.now.Sub(l.grace.since)
-	if led > strayLeases*l.cfg.SessionLease {
+	if l.now.Sub(l.grace.since) > strayLeases*l.cfg.SessionLease {
 		l.caps.EndStrays()
 	}
-	if !l.caps.AnyUnlisted() || l.inGrace() || led < min(time.Second, l.cfg.SessionLease/listAfter) {
+	if !l.caps.AnyUnlisted() || l.inGrace() || l.now.Sub(l.grace.lastBack) < min(time.Second, l.cfg.SessionLease/listAfter) {
 		return
 	}
 	left := listedPerTick

@@ -29,7 +29,8 @@ type PingReply struct {
 	// Classes has all storage classes with a name. What goes to a class that is not listed is reserved first.
 	Classes []ClassRoom
 
-	TLSOnly bool // the operator has ended the handshake without TLS
+	TLSOnly  bool   // the operator has ended the handshake without TLS
+	Sessions uint32 // that the cluster has
 }
 
 // ClassRoom is PingReply.Unreserved for the files of one storage class. It is less where the class has only some disks.
@@ -53,6 +54,9 @@ func (m *PingReply) Fields(c *codec.Codec) {
 	}
 	if has(c, TLS) {
 		c.Bool(&m.TLSOnly)
+	}
+	if has(c, Release5) {
+		c.U32(&m.Sessions)
 	}
 }
 

@@ -19,6 +19,10 @@ const (
 	electionTime = 250 * time.Millisecond // in which a leader that has hung up is replaced
 	takeUpTime   = 400 * time.Millisecond // in which a new leader takes up all sessions
 	returnSpread = time.Second            // over which mounts then make their other connections again
+
+	// The three hold for up to so many sessions, and grow with their number to mostStretch times as long.
+	fewSessions = 200
+	mostStretch = 8
 )
 
 // scout keeps a connection to one master open and asks it all the time who
@@ -106,12 +110,14 @@ func (sc *scout) run(conn *link.Conn) {
 // mounts have lost others, and a handshake with TLS costs the processors many times what taking up a session does.
 // Nothing is put off when no master is connected.
 func (sc *scout) giveWay(lost time.Time) {
-	s, spread := sc.s, rand.N(returnSpread)
+	s := sc.s
+	stretch := time.Duration(min(max(s.sessions.Load()/fewSessions, 1), mostStretch))
+	election, takeUp := stretch*electionTime, stretch*(takeUpTime+rand.N(returnSpread))
 	for {
 		s.mu.Lock()
-		wait := time.Until(lost.Add(electionTime))
+		wait := time.Until(lost.Add(election))
 		if sc.addr != s.newLeader { // the session needs that one
-			wait = max(wait, time.Until(s.failedOver.Add(takeUpTime+spread)))
+			wait = max(wait, time.Until(s.failedOver.Add(takeUp)))
 		}
 		reached, stirs := s.reached, s.stirs
 		s.mu.Unlock()

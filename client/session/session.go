@@ -111,6 +111,7 @@ type Session struct {
 	ended     atomic.Bool   // and the master no longer knows the session
 	notes     atomic.Bool   // all masters know wire.Note
 	tlsOnly   atomic.Bool   // see TLSOnly
+	sessions  atomic.Uint32 // of the cluster
 
 	latest atomic.Pointer[link.Conn] // on which the session is, or is being opened
 
@@ -391,6 +392,7 @@ func (s *Session) noteLacking(conn *link.Conn, r *link.Reply) {
 		s.notes.Store(answered && (conn.Features() &^ reply.Lacking).Has(wire.Notes))
 		if answered {
 			s.tlsOnly.Store(reply.TLSOnly)
+			s.sessions.Store(reply.Sessions)
 		}
 		return
 	}

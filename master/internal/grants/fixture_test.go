@@ -47,6 +47,7 @@ func (f *fixture) State() *state.State                   { return f.Host.State }
 func (f *fixture) Recovery() Recovery                    { return f }
 func (f *fixture) Nanos() int64                          { return f.Now().UnixNano() }
 func (f *fixture) InGrace() bool                         { return f.grace }
+func (f *fixture) SummariesHold() bool                   { return true }
 func (f *fixture) MarkedByOthers(inode.Ino, uint64) bool { return f.marked }
 func (f *fixture) BehindBarrier(inode.Ino) bool          { return f.barrier }
 func (f *fixture) MayHaveSwitched(inode.Ino) bool        { return false }

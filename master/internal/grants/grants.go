@@ -40,6 +40,8 @@ type Host interface {
 	Nanos() int64
 	// InGrace reports whether some mount has not yet told this leader what it holds.
 	InGrace() bool
+	// SummariesHold reports whether the changelog has lost no summary of an earlier leader.
+	SummariesHold() bool
 	// MarkedByOthers reports whether a change that is not of the session is about to change ino.
 	MarkedByOthers(ino inode.Ino, session uint64) bool
 	// BehindBarrier reports whether a snapshot or a clone is bringing the writers of ino to rest.

@@ -26,6 +26,10 @@ const (
 	restPerRecord = 2e6
 )
 
+// newFilter gives few inodes eight times the usual room, so that only one other in 30,000 is taken for one of them. After
+// a failover a change must get past the summaries of all mounts that are still on their way.
+func newFilter(inodes int) inode.Filter { return inode.NewFilter(max(inodes, min(8*inodes, 4096))) }
+
 // A class is the part of a summary that allows every inode when it has had too many misses.
 type class uint8
 
@@ -87,6 +91,10 @@ func (u *summary) lists(k state.Listed) bool {
 	return has&k.Rights == k.Rights || k.Rights == cacheRights && u.cached.Has(k.Ino)
 }
 
+func (u *summary) mayCache(ino inode.Ino) bool {
+	return (u.anywhere|u.listed[ino])&cacheRights != 0 || u.cached.Has(ino)
+}
+
 // cover makes the summary of a session allow capabilities, or state.Locked, on an inode.
 func (m *Manager) cover(s *session, ino inode.Ino, r inode.Rights) {
 	u, c := &s.summary, classOf(r)
@@ -137,7 +145,8 @@ type LockedFiles func(most int) (inos []inode.Ino, all bool)
 
 // Narrow returns the operation that fits the summary of a session to what it holds, or nil if that is not worth an entry.
 // Until it is logged the mount must hear of no grant. No change of the session may be under way, and no earlier summary.
-func (m *Manager) Narrow(id uint64, locks LockedFiles) *state.Summarize {
+// brief: there is no room for a filter, so it only narrows a summary that allows writes or locks everywhere.
+func (m *Manager) Narrow(id uint64, locks LockedFiles, brief bool) *state.Summarize {
 	s, logged := m.sessions[id], state.SummaryOf(m.host.State(), id)
 	if s.filters != nil {
 		return nil
@@ -149,16 +158,20 @@ func (m *Manager) Narrow(id uint64, locks LockedFiles) *state.Summarize {
 		}
 	}
 	u.misses = [classes]int{}
+	if brief {
+		if op.Any |= cacheRights; logged.Any&^op.Any == 0 {
+			u.keep(&logged)
+			return nil
+		}
+	}
 	now := m.listFor(s, &op.Summary, locks)
 	now.listed = len(u.listed)
 	if op.Any == logged.Any && (op.Any == state.Anything || now == u.shape || m.host.Nanos() < u.rests) {
-		if op.Any != 0 { // it has listed some only to count misses
-			u.anywhere, u.listed = logged.Any, summaryOf(&logged).listed
-		}
+		u.keep(&logged)
 		return nil
 	}
 	if op.Any&cacheRights == 0 {
-		op.Cached = inode.NewFilter(now.held + now.open)
+		op.Cached = newFilter(now.held + now.open)
 		for ino := range m.table.Cached(id) {
 			op.Cached.Add(ino)
 		}
@@ -170,6 +183,13 @@ func (m *Manager) Narrow(id uint64, locks LockedFiles) *state.Summarize {
 	now.listed = len(u.listed)
 	u.shape, u.rests = now, m.host.Nanos()+restPerRecord*int64(op.Cached.Capacity()+len(op.Listed))
 	return op
+}
+
+// keep forgets the inodes that were listed only to count misses.
+func (u *summary) keep(logged *state.Summary) {
+	if logged.Any != 0 {
+		u.anywhere, u.listed = logged.Any, summaryOf(logged).listed
+	}
 }
 
 // listFor fills in Listed, and widens Any where the session holds too much.
@@ -216,7 +236,7 @@ func (m *Manager) Presume(ids []uint64) {
 	for _, id := range ids {
 		s := m.sessions[id]
 		u := &s.summary
-		listed := inode.NewFilter(len(u.listed))
+		listed := newFilter(len(u.listed))
 		for ino, r := range u.listed {
 			if r&cacheRights != 0 {
 				listed.Add(ino)

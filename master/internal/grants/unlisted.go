@@ -77,10 +77,10 @@ func (m *Manager) resolve(ino inode.Ino) {
 	if _, exists := m.host.State().Attr(ino); !exists { // an async create may be about to make it, and needs W then
 		return
 	}
-	written := m.hasWriter(ino)
+	written, bounded := m.hasWriter(ino), m.host.SummariesHold()
 	for _, s := range m.filtered {
 		switch {
-		case !s.filterHas(ino):
+		case !s.filterHas(ino), bounded && !s.summary.mayCache(ino): // to widen it for each false positive would be a storm
 		case !written:
 			m.enter(nil, s, ino)
 		case !s.Seen(): // it may have the file open beside the writer
