@@ -216,9 +216,9 @@ SESSIONS ?= 1000
 FILES ?= 60000
 .PHONY: bench-failover
 bench-failover: build needs
-	go build -o bin/takeover ./perf/takeover
+	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/takeover ./perf/takeover
 	rm -f bin/failover.jsonl
-	bin/takeover --what $(or $(WHAT),kill) --sessions $(SESSIONS) --files $(FILES) --key --rounds 5 --calm 20s --out bin/failover.jsonl
+	bin/takeover --what $(or $(WHAT),kill) --sessions $(SESSIONS) --files $(FILES) --key --rounds 5 --rest 1m --calm 10s --out bin/failover.jsonl
 	bin/takeover --table bin/failover.jsonl
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.

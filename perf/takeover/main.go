@@ -14,6 +14,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -40,12 +41,14 @@ var (
 	slow     = flag.Float64("slow", 0, "with --table: show the traces of stalls from so many ms on")
 	workers  = flag.Int("workers", 2, "callers that change names")
 	sessions = flag.Int("sessions", 0, "further sessions of the real client, with warm caches")
-	files    = flag.Int("files", 60_000, "that each further session has listed; it keeps using its share of the masters' budget")
+	files    = flag.Int("files", 60_000, "that each further session has listed")
+	inUse    = flag.Int("in-use", 0, "of those files, how many each keeps using")
+	rest     = flag.Duration("rest", 0, "how long the further sessions rest before the first round")
 	opened   = flag.Int("open", 100, "files that each has open")
 	locked   = flag.Int("locks", 10, "locks that each holds on those")
 	keyed    = flag.Bool("key", false, "mount with the cluster key, not with a credential")
 	verbose  = flag.Bool("verbose", false, "trace what raft does, too")
-	calm     = flag.Duration("calm", window+200*time.Millisecond, "pause after all is well again, before the next round")
+	calm     = flag.Duration("calm", 0, "pause after all is well again, before the next round; at most 12s")
 )
 
 func main() {
@@ -70,7 +73,7 @@ type result struct {
 	What   string    `json:"what"`
 	At     time.Time `json:"at"`
 	Stall  float64   `json:"stall_ms"`  // longest of a caller that changes names, that touches the first window
-	Later  float64   `json:"later_ms"`  // the same after it: the other voter comes back
+	Later  float64   `json:"later_ms"`  // the same after it: the other voter comes back, and the leader catches up
 	Before float64   `json:"before_ms"` // the same before the strike: what the machine does by itself
 	Data   float64   `json:"data_ms"`   // longest of a caller that reads and writes
 	Sync   float64   `json:"sync_ms"`   // longest sync of the disk meanwhile
@@ -83,7 +86,10 @@ type result struct {
 type span struct{ from, to time.Time }
 
 // bench is a running cluster under load.
-type bench struct{ *plan.Plan }
+type bench struct {
+	*plan.Plan
+	refresh func() error // has the further sessions use their caches
+}
 
 func run() error {
 	k, ok := kinds[*what]
@@ -99,7 +105,7 @@ func run() error {
 	}
 	defer os.RemoveAll(home)
 	b := new(bench)
-	options := plan.Options{Packaging: "packaging", Binary: *binary, Dir: home, Replace: replace(), KeyOnClient: *keyed}
+	options := plan.Options{Packaging: "packaging", Binary: *binary, Dir: home, Replace: replace(), KeyOnClient: *keyed, Single: *what == single}
 	if b.Plan, err = plan.New(options); err != nil {
 		return err
 	}
@@ -163,6 +169,12 @@ func (b *bench) measure(k kind) ([]result, error) {
 	if rec.Failed > 0 {
 		return nil, fmt.Errorf("%d calls failed: %s", rec.Failed, rec.Error)
 	}
+	logs, _ := filepath.Glob(filepath.Join(b.Dir, "*master.log")) // the pattern is sound
+	for _, name := range logs {
+		if text, err := os.ReadFile(name); err != nil || strings.Contains(string(text), "lost its locks") {
+			return nil, cmp.Or(err, errors.New("a session has lost its locks"))
+		}
+	}
 	for i := range results {
 		end := results[i].struck.from.Add(window)
 		if i+1 < len(results) && results[i+1].struck.from.Before(end) {
@@ -176,10 +188,10 @@ func (b *bench) measure(k kind) ([]result, error) {
 // round waits until all is well, strikes, and waits again.
 func (b *bench) round(k kind) (result, error) {
 	active, standby, err := b.healthy()
-	if err != nil {
+	if err = errors.Join(err, b.refresh()); err != nil {
 		return result{}, err
 	}
-	time.Sleep(*calm)
+	time.Sleep(window)
 	r := result{What: *what, At: time.Now()}
 	r.struck.from = r.At
 	if err := k(b, active, standby); err != nil {
@@ -187,6 +199,7 @@ func (b *bench) round(k kind) (result, error) {
 	}
 	time.Sleep(time.Until(r.At.Add(window))) // asking costs time of the processor
 	_, _, err = b.healthy()
+	time.Sleep(*calm)
 	r.struck.to = time.Now()
 	return r, err
 }
@@ -198,7 +211,7 @@ func (b *bench) judge(r *result, end time.Time, rec *perf.FailoverRecord, disk *
 	r.Stall, r.Data = gap.Millis, perf.Longest(rec.Data, r.struck.from, end).Millis
 	r.Later = perf.Longest(after(rec.Stalls, end), end, r.struck.to).Millis
 	r.Before = perf.Longest(rec.Stalls, r.struck.from.Add(-window), r.struck.from.Add(-50*time.Millisecond)).Millis
-	until := r.struck.from.Add(2 * time.Second)
+	until := r.struck.from.Add(4 * time.Second)
 	if gap.Millis > 0 && gap.End().After(until) {
 		until = gap.End()
 	}
@@ -237,7 +250,7 @@ func (b *bench) healthy() (active, standby string, err error) {
 			}
 			Servers []struct{ State string }
 		}
-		if err != nil || json.Unmarshal([]byte(said), &st) != nil || len(st.Masters) != 3 || len(st.Servers) != 2 {
+		if err != nil || json.Unmarshal([]byte(said), &st) != nil || len(st.Masters) != 3 && *what != single || len(st.Servers) != 2 {
 			return false
 		}
 		active, standby = "", ""
@@ -255,6 +268,10 @@ func (b *bench) healthy() (active, standby string, err error) {
 			if s.State != "up" {
 				return false
 			}
+		}
+		if *what == single {
+			active = "master1"
+			return true
 		}
 		held := b.Holders()
 		return active != "" && standby != "" && len(held) == 1 && held[0] == active

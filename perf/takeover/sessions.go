@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +13,8 @@ import (
 	"runtime/debug"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
@@ -24,12 +28,10 @@ const sessionsVariable = "TAKEOVER_SESSIONS"
 const (
 	filesPerDir = 500
 
-	// inUse is how many cached files all sessions together keep using: nearly all that the default of master.capabilities
-	// allows before it has mounts give some back.
-	inUse = 2_800_000
-	reuse = 12 * time.Second // less than the time after which a mount gives an idle capability back
+	reuse = 10 * time.Second // less than the time after which a mount gives an idle capability back
 
-	heapLimit = 7 << 30
+	warmedAtOnce = 32
+	heapLimit    = 14 << 30
 )
 
 // startSessions opens the sessions on the client's host, and waits until they are warm. They end with that host.
@@ -44,20 +46,35 @@ func (b *bench) startSessions() error {
 	if err != nil {
 		return err
 	}
+	ask, err := c.StdinPipe()
+	if err != nil {
+		return err
+	}
 	if err := b.Hosts["client"].Start(c); err != nil {
 		return err
 	}
-	if _, err := io.ReadFull(said, make([]byte, 1)); err != nil {
-		return fmt.Errorf("the further sessions did not begin: %w", err)
+	b.refresh = func() error {
+		_, err := fmt.Fprintln(ask)
+		if err == nil {
+			_, err = io.ReadFull(said, make([]byte, 1))
+		}
+		if err != nil {
+			return fmt.Errorf("the further sessions have ended: %w", err)
+		}
+		return nil
 	}
-	return nil
+	return b.refresh()
 }
 
-// holdSessions opens the sessions, warms them, says so, and keeps them for ever.
+// holdSessions opens the sessions, and warms them. For each line of its input they use their caches again, and it
+// answers with a line. In between they leave the processors to the masters, as they would on hosts of their own.
 func holdSessions(key string) (err error) {
 	cfg := client.Config{Credential: "/etc/varve/client.credential"}
 	if *keyed {
 		cfg = client.Config{Masters: []string{"mfsmaster:9421", "master1:9421", "master2:9421"}}
+		if *what == single {
+			cfg.Masters = cfg.Masters[1:2]
+		}
 		if cfg.Key, err = hex.DecodeString(key); err != nil {
 			return err
 		}
@@ -71,18 +88,44 @@ func holdSessions(key string) (err error) {
 			return err
 		}
 	}
-	for i := range *sessions {
-		c, err := client.Connect(context.Background(), cfg)
-		if err == nil {
-			err = t.warm(c, i)
+	var all errgroup.Group
+	all.SetLimit(warmedAtOnce)
+	clients, used := make([]*client.Client, *sessions), time.Now()
+	for i := range clients {
+		if time.Since(used) > reuse {
+			err, used = errors.Join(all.Wait(), t.reuse(clients[:i])), time.Now()
 		}
 		if err != nil {
-			return fmt.Errorf("session %d: %w", i, err)
+			return err
+		}
+		all.Go(func() (err error) {
+			if clients[i], err = client.Connect(context.Background(), cfg); err != nil {
+				return err
+			}
+			return t.warm(clients[i], i)
+		})
+	}
+	if err := errors.Join(all.Wait(), t.reuse(clients)); err != nil {
+		return err
+	}
+	time.Sleep(*rest)
+	runtime.GC()
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); fmt.Println() {
+		if err := t.reuse(clients); err != nil {
+			return err
 		}
 	}
-	runtime.GC()
-	fmt.Println()
-	select {}
+	return nil
+}
+
+// reuse has sessions list the files that they keep using.
+func (t *tree) reuse(clients []*client.Client) error {
+	var all errgroup.Group
+	all.SetLimit(warmedAtOnce)
+	for _, c := range clients {
+		all.Go(func() error { return list(c, t.dirs[:min(len(t.dirs), *inUse/filesPerDir)]) })
+	}
+	return all.Wait()
 }
 
 // tree is what the sessions use.
@@ -121,7 +164,7 @@ func (t *tree) build(cfg client.Config) error {
 	return c.Close(ctx)
 }
 
-// warm has the session with a number list all files, and open and lock some. It then goes on listing as many as it may keep.
+// warm has the session with a number list all files, and open and lock some.
 func (t *tree) warm(c *client.Client, number int) error {
 	ctx := context.Background()
 	if err := list(c, t.dirs); err != nil {
@@ -137,14 +180,6 @@ func (t *tree) warm(c *client.Client, number int) error {
 			return err
 		}
 	}
-	kept := t.dirs[max(0, len(t.dirs) - inUse / *sessions / filesPerDir):]
-	go func() {
-		for range time.Tick(reuse) {
-			if err := list(c, kept); err != nil {
-				fmt.Fprintln(os.Stderr, "takeover:", err)
-			}
-		}
-	}()
 	return nil
 }
 

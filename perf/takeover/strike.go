@@ -17,12 +17,19 @@ type kind func(b *bench, active, standby string) error
 // away is how long a host or process that comes back is away.
 const away = 1800 * time.Millisecond
 
+// single is the kind in which the only master is killed, and started again.
+const single = "restart"
+
 var kinds = map[string]kind{
 	"handover": func(b *bench, _, _ string) error {
 		_, err := b.Varve(plan.Operator, "master", "handover")
 		return err
 	},
-	"kill":    func(b *bench, active, _ string) error { return b.kill(active) },
+	"kill": func(b *bench, active, _ string) error { return b.kill(active) },
+	single: func(b *bench, active, _ string) error {
+		b.Unit(active, "varve-master").Kill()
+		return b.StartUnit(active, "varve-master")
+	},
 	"standby": func(b *bench, _, standby string) error { return b.kill(standby) },
 	"metalogger": func(b *bench, _, _ string) error {
 		u := b.Unit("metalogger", "varve-metalogger")

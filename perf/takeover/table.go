@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 )
 
 // table shows the figures of a file as rows of BENCHMARKS.md.
@@ -28,8 +29,8 @@ func table(name string) error {
 	if err := s.Err(); err != nil {
 		return err
 	}
-	fmt.Println("| what | rounds | stall p50 / p99 / longest ms | before p50 / longest ms | data p50 / longest ms | sync p50 / longest ms |")
-	fmt.Println("|---|---|---|---|---|---|")
+	fmt.Println("| what | rounds | stall p50 / p99 / longest ms | last mount back p50 ms | later p50 / longest ms | before p50 / longest ms | data p50 / longest ms | sync p50 / longest ms |")
+	fmt.Println("|---|---|---|---|---|---|---|---|")
 	for _, what := range kindNames() {
 		list := byKind[what]
 		if len(list) == 0 {
@@ -37,11 +38,14 @@ func table(name string) error {
 		}
 		stall := column(list, func(r *result) float64 { return r.Stall })
 		data := column(list, func(r *result) float64 { return r.Data })
+		later := column(list, func(r *result) float64 { return r.Later })
 		before := column(list, func(r *result) float64 { return r.Before })
 		median := column(list, func(r *result) float64 { return r.Median })
 		sync := column(list, func(r *result) float64 { return r.Sync })
-		fmt.Printf("| %s | %d | %.0f / %.0f / %.0f | %.0f / %.0f | %.0f / %.0f | %.1f / %.0f |\n", what, len(list),
-			quantile(stall, 0.5), quantile(stall, 0.99), quantile(stall, 1), quantile(before, 0.5), quantile(before, 1), quantile(data, 0.5), quantile(data, 1), quantile(median, 0.5), quantile(sync, 1))
+		fmt.Printf("| %s | %d | %.0f / %.0f / %.0f | %.0f | %.0f / %.0f | %.0f / %.0f | %.0f / %.0f | %.1f / %.0f |\n", what, len(list),
+			quantile(stall, 0.5), quantile(stall, 0.99), quantile(stall, 1), quantile(column(list, allBack), 0.5),
+			quantile(later, 0.5), quantile(later, 1),
+			quantile(before, 0.5), quantile(before, 1), quantile(data, 0.5), quantile(data, 1), quantile(median, 0.5), quantile(sync, 1))
 	}
 	for _, what := range kindNames() {
 		for _, r := range byKind[what] {
@@ -51,6 +55,16 @@ func table(name string) error {
 		}
 	}
 	return nil
+}
+
+// allBack is when the last session was taken up; 0: the trace ends before.
+func allBack(r *result) float64 {
+	for _, e := range r.Trace {
+		if strings.Contains(e.What, "all mounts are back") {
+			return e.Ms
+		}
+	}
+	return 0
 }
 
 func printTrace(r *result) {

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -46,6 +47,7 @@ type Options struct {
 	Disk      int64             // bytes of a disk of its own for each voter (a file system in a sparse file); 0: none
 	Replace   map[string]string // in varve.toml: what to write instead, for tests
 
+	Single      bool // master1 is the only voter, and there is no virtual address
 	KeyOnClient bool // the client has the cluster key, as it must with a version that knows no credentials
 }
 
@@ -57,6 +59,9 @@ var roles = []struct{ host, unit string }{
 	{"metalogger", "varve-metalogger"}, {"master1", "varve-master"}, {"master2", "varve-master"},
 	{"chunk1", "varve-chunkd"}, {"chunk2", "varve-chunkd"},
 }
+
+// others finds what the configuration says of further voters.
+var others = regexp.MustCompile(`(?m)^(voters|vip) = .*$|"mfsmaster:9421", |, "master2:942[01]"`)
 
 // New builds the machines and installs the files; nothing runs yet.
 func New(o Options) (*Plan, error) {
@@ -72,6 +77,9 @@ func New(o Options) (*Plan, error) {
 	// The machine that tests has no user varve; nobody has no rights either.
 	const user, nobody = `user = "varve"`, 65534
 	text := strings.Replace(string(config), user, `user = "nobody"`, 1)
+	if o.Single {
+		text = others.ReplaceAllString(text, "")
+	}
 	for from, to := range o.Replace {
 		if !strings.Contains(text, from) {
 			return nil, fmt.Errorf("varve.toml has no %q", from)
@@ -121,6 +129,9 @@ func (p *Plan) Install(binary string) error {
 // Start starts all daemons, waits until a master leads and both chunkservers are there, and lets the client in.
 func (p *Plan) Start() error {
 	for _, r := range roles {
+		if p.o.Single && (r.host == "metalogger" || r.host == "master2") {
+			continue
+		}
 		if err := p.StartUnit(r.host, r.unit); err != nil {
 			return err
 		}
