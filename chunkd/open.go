@@ -105,7 +105,7 @@ func makeDir(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if strings.HasPrefix(filepath.Clean(dir), "/dev/") {
+	if dir := filepath.Clean(dir); strings.HasPrefix(dir, "/dev/") && !strings.HasPrefix(dir, "/dev/shm/") {
 		return fmt.Errorf("there is no device %s: %w", dir, fs.ErrNotExist)
 	}
 	return os.MkdirAll(dir, 0o700)
