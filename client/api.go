@@ -115,6 +115,10 @@ type WriteFlags struct {
 	Sync   bool   // return when it is durable, as after Sync(datasync)
 	More   bool   // the next WriteAt may be the rest of this one: other clients wait for it, for a second at most
 	Where  *int64 // when not nil, receives the offset that was written at
+
+	// CachedSize is the file's size in the caller's cache. If the file is shorter, it is not shared with other writers: a
+	// read would end that with an invalidation, beside which the kernel does not believe where the read has ended.
+	CachedSize int64
 }
 
 // Modes of Allocate, as in fallocate(2).

@@ -148,6 +148,13 @@ func (f *File) Mode() uint32 {
 	return f.n.attr.Mode
 }
 
+// Size is the file's size as this client last knew it. It asks no master.
+func (f *File) Size() int64 {
+	f.n.mu.Lock()
+	defer f.n.mu.Unlock()
+	return int64(f.n.attr.Size)
+}
+
 // KeepCache says whether pages that the kernel kept from an earlier open are
 // still good.
 func (f *File) KeepCache() bool { return f.keep }

@@ -186,6 +186,9 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	if !mapped {
 		f.reached(in.Unique, h.open, int64(in.Offset))
 	}
+	if !mapped && written > 0 {
+		h.open.Extends(int64(in.Offset) + int64(written))
+	}
 	if w.Kill && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
 		if err := f.killSgid(ctx, h.Ino, &in.InHeader); err != nil {
 			f.log.Warn("a write has left the sgid bit", "inode", h.Ino, "err", err)
@@ -225,7 +228,7 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 		w.Mapped = true
 		return w
 	}
-	w.Sync = h.Direct && in.Flags&unix.O_DSYNC != 0
+	w.Sync, w.CachedSize = h.Direct && in.Flags&unix.O_DSYNC != 0, h.open.LikelySize()
 	if in.Flags&unix.O_APPEND != 0 {
 		w.Append = true
 		w.Where = new(int64)
@@ -320,6 +323,9 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	to.open.Bypass(most)
 	defer to.open.Bypass(-most)
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), most)
+	if n > 0 {
+		to.open.Extends(int64(in.OffOut) + int64(n))
+	}
 	if n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
 		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
 	}
@@ -353,6 +359,9 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 		return abi.StatusOf(err)
 	}
 	code = abi.StatusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
+	if code == gofuse.OK && in.Mode&client.AllocKeepSize == 0 {
+		h.open.Extends(int64(in.Offset + in.Length))
+	}
 	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
 	f.wroteBesideTrash(ctx, h.open)
 	if code != gofuse.OK && in.Mode&(client.AllocPunchHole|client.AllocZeroRange) != 0 {

@@ -98,6 +98,7 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 		Direct: mayGoAround && (flags&(unix.O_DIRECT|unix.O_APPEND) != 0 || follows),
 	})
 	h.file = file
+	h.open.Opened(file.Size())
 	if flags&unix.O_TRUNC != 0 {
 		h.open.Truncated(0)
 	} else if h.writable() && !h.Direct && !file.KeepCache() && flags&unix.O_CREAT == 0 {

@@ -51,6 +51,8 @@ func TestTwoMounts(t *testing.T) {
 		"FinishedAppends":    testFinishedAppends,
 		"FollowedAppends":    testFollowedAppends,
 		"OpenedBesideWriter": testOpenedBesideWriter,
+		"ShortenedElsewhere": testShortenedElsewhere,
+		"EmptiedAndShared":   testEmptiedAndShared,
 		"SameDirectory":      testSameDirectory,
 		"MovedIntoContended": testMovedIntoContended,
 		"MovedDirectory":     testMovedDirectory,

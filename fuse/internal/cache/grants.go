@@ -52,6 +52,7 @@ type Question struct {
 	notices uint64
 	doubts  uint64 // of Inode.size
 	ends    uint64 // likewise
+	likely  int64  // likewise
 }
 
 // Question notes that the attributes of an inode are about to be read for the kernel.
@@ -62,7 +63,7 @@ func (t *Inodes) Question(ino inode.Ino) Question {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return Question{o, o.grants.notices, o.size.doubts, o.size.ends}
+	return Question{o, o.grants.notices, o.size.doubts, o.size.ends, o.size.likely}
 }
 
 // Answer is how long the kernel may believe the attributes, which are good for ttl.

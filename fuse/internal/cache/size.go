@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -13,7 +14,7 @@ import (
 // The kernel asks for a file's size before SEEK_END, and before a read that reaches behind the size that it has. It
 // discards the answer if it has had a notification, another answer or a write in the meantime, or is extending the
 // file. Then the call goes by the old size. So the mount raises the kernel's size before it answers. It has no such
-// means to lower it: see shortened.go.
+// means to lower it (see shortened.go), so it sends no notification for an answer that shows a shortened file.
 //
 // A larger size uncovers the rest of the page in which the old one ended. The mount drops that page first if it may
 // lack the bytes of a write in work, or if the kernel may have cleared them (lengthened.go).
@@ -22,6 +23,7 @@ import (
 type size struct {
 	raising sync.RWMutex // a truncation is answered only when no size from before it is on its way
 
+	likely   int64  // the kernel's size, unless it has discarded the last answer or had a short READ
 	raised   int64  // the kernel's size is no smaller; 0 if another mount may have changed the file since
 	doubts   uint64 // counts how often another mount may have
 	end      int64  // where the kernel was last told that the file ends
@@ -51,12 +53,43 @@ func (s *size) tell(end int64) {
 	s.end, s.raised = end, min(s.raised, end)
 }
 
+// Opened notes the size of a file at an open.
+func (o *Inode) Opened(size int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.size.likely = cmp.Or(o.size.likely, size)
+}
+
+// LikelySize is the kernel's size, or more.
+func (o *Inode) LikelySize() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.size.likely
+}
+
+// Extends notes that the kernel's size is about to become no smaller.
+func (o *Inode) Extends(to int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.size.likely = max(o.size.likely, to)
+}
+
+// shortens notes a size that is about to be answered, and says whether the kernel has a larger one.
+func (o *Inode) shortens(size int64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	before := o.size.likely
+	o.size.likely = size
+	return size < before
+}
+
 // Truncated notes that a truncation is about to be answered. The inode is nil if it is not open.
 func (o *Inode) Truncated(to int64) {
 	if o != nil {
 		o.size.raising.Lock()
 		defer o.size.raising.Unlock()
 		o.Ends(to)
+		o.shortens(to)
 	}
 }
 
@@ -78,6 +111,7 @@ func (n *Invalidator) Uncover(o *Inode, a *inode.Attr, forRead bool, waits func(
 		cancel()
 	}
 	urgent := !forRead && o.newAccess(access{a.Mode, a.Uid, a.Gid})
+	urgent = o.shortens(size) || urgent
 	if s, may := o.uncovered(size); may {
 		if urgent {
 			return // a drop would make the kernel discard this answer, so the next one does it
@@ -109,7 +143,7 @@ func (o *Inode) lacking() int64 {
 // the file without a revocation. It returns false if a truncation may have overtaken q: the size must be read again.
 func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable bool) bool {
 	o := q.o
-	if o == nil {
+	if o == nil || size < q.likely {
 		return true
 	}
 	needed, doubted := o.needsRaise(size, stable)
