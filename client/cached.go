@@ -12,16 +12,16 @@ import (
 
 // A new leader is told by name only of the active nodes. It gets a filter of all others, and asks for their list later.
 
-// inodeSet has the inodes of some nodes. mu is a leaf.
-type inodeSet struct {
+// activeSet has the inodes of the active nodes. mu is a leaf.
+type activeSet struct {
 	mu   sync.Mutex
 	inos map[inode.Ino]struct{}
 }
 
-func (s *inodeSet) set(ino inode.Ino, in bool) {
+func (s *activeSet) set(ino inode.Ino, active bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if in {
+	if active {
 		s.inos[ino] = struct{}{}
 	} else {
 		delete(s.inos, ino)
@@ -30,12 +30,16 @@ func (s *inodeSet) set(ino inode.Ino, in bool) {
 
 // noteActive follows each change of a node. mu is held.
 func (n *node) noteActive() {
-	if n.caps.Held() != 0 && !n.granted {
-		n.granted = true
-		n.c.table.granted.set(n.ino, true)
+	if n.caps.Held() != 0 && !n.granted.Load() {
+		n.granted.Store(true)
 	}
 	active := n.early > 0 || reconnect.MustName(wire.Held{Rights: n.caps.Held(), Open: n.opens > 0 || n.told})
-	if active != n.active {
+	switch {
+	case n.pins.Load() == 0: // the reply to a call that was given up; eviction may be reading n.active
+		if active {
+			n.c.table.active.set(n.ino, true)
+		}
+	case active != n.active:
 		n.active = active
 		n.c.table.active.set(n.ino, active)
 	}
@@ -61,13 +65,17 @@ func (t *table) allActive() []*node {
 func (t *table) filter() inode.Filter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.granted.mu.Lock()
-	defer t.granted.mu.Unlock()
-	f := inode.NewFilter(len(t.granted.inos) + len(t.evicted))
+	inos := make([]inode.Ino, 0, len(t.nodes)+len(t.evicted))
 	for _, e := range t.evicted {
-		f.Add(e.ino)
+		inos = append(inos, e.ino)
 	}
-	for ino := range t.granted.inos {
+	for ino, n := range t.nodes {
+		if n.granted.Load() {
+			inos = append(inos, ino)
+		}
+	}
+	f := inode.NewFilter(len(inos))
+	for _, ino := range inos {
 		f.Add(ino)
 	}
 	return f

@@ -14,9 +14,10 @@ import (
 // node is what the client knows of one inode. It stays in the table while it is
 // pinned: by operations in work, open files, unwritten data and recalls.
 type node struct {
-	c    *Client
-	ino  inode.Ino
-	pins atomic.Int32 // from 0 to 1 only under table.mu
+	c       *Client
+	ino     inode.Ino
+	pins    atomic.Int32 // from 0 to 1 only under table.mu
+	granted atomic.Bool  // the mount or its kernel has ever had a capability on it
 
 	linking atomic.Int32 // calls of Link for it that are under way
 
@@ -27,12 +28,11 @@ type node struct {
 
 	proto fileproto.Inode // runs the protocol on caps, known, attr, dead and data
 
-	use     cacheUse
-	active  bool // it is in table.active
-	granted bool // it is in table.granted
-	caps    caps.State
-	known   bool       // attr was filled under a capability that is still held
-	attr    inode.Attr // with the local changes that W allows
+	use    cacheUse
+	active bool // it is in table.active
+	caps   caps.State
+	known  bool       // attr was filled under a capability that is still held
+	attr   inode.Attr // with the local changes that W allows
 
 	early   int   // early changes that speak of it and are not logged yet
 	setting int   // those of them that change its attributes, links among them

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/rig/servers"
 	"github.com/varvefs/varve/wire"
@@ -152,5 +153,36 @@ func TestFilterHasOnlyWhatWasGranted(t *testing.T) {
 	}
 	if f := c.table.filter(); f.Capacity() > 20 || slices.ContainsFunc(files, func(ino inode.Ino) bool { return !f.Has(ino) }) {
 		t.Errorf("a filter for %d inodes: %x", f.Capacity(), f)
+	}
+	c.shedding.Lock()
+	defer c.shedding.Unlock()
+	c.table.mu.Lock()
+	c.table.evicted = []evictedNode{{ino: 1 << 30}}
+	c.table.mu.Unlock()
+	nodes, _ := c.table.revive(1)
+	if unpinAll(nodes); len(nodes) != 1 || !c.table.filter().Has(1<<30) {
+		t.Error("the capability of an evicted node is forgotten for a new node without one")
+	}
+}
+
+// TestLateGrantIsClaimed: the reply to a call that was given up grants W to a node that nothing has pinned.
+func TestLateGrantIsClaimed(t *testing.T) {
+	cl := startPatient(t)
+	_, files := makeMany(t, cl, "d", 1)
+	c := cl.connect(nil)
+	c.shedding.Lock() // the sweep would pin it
+	defer c.shedding.Unlock()
+	n := c.table.get(files[0])
+	n.unpin()
+	var reply wire.AttrReply
+	noError(t, c.ses.Do(bg, &wire.Acquire{Ino: n.ino, Rights: inode.R | inode.W}, &reply, func(k *session.Call, _ error) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.grant(k, reply.Rights, inode.W)
+	}))
+	var open wire.SessionOpen
+	sessionOwner{c}.Summarize(&open)
+	if !open.Cached.Has(n.ino) || !slices.Contains(open.Held, wire.Held{Ino: n.ino, Rights: inode.R | inode.W}) {
+		t.Errorf("a new leader is told of %+v", open.Held)
 	}
 }

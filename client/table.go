@@ -20,14 +20,12 @@ type table struct {
 	ticks   atomic.Uint32 // see shed.go
 	names   atomic.Int64  // names cached in all directories
 
-	active  inodeSet
-	granted inodeSet // the nodes that have ever held a capability
+	active activeSet
 }
 
 func newTable(c *Client, limit int64) *table {
 	t := &table{
-		c: c, nodes: make(map[inode.Ino]*node),
-		active: inodeSet{inos: make(map[inode.Ino]struct{})}, granted: inodeSet{inos: make(map[inode.Ino]struct{})},
+		c: c, nodes: make(map[inode.Ino]*node), active: activeSet{inos: make(map[inode.Ino]struct{})},
 		byUse: lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
 	}
 	t.limit.Store(limit)
@@ -127,9 +125,6 @@ func (t *table) remove(n *node) {
 	if n.active {
 		t.active.set(n.ino, false)
 	}
-	if n.granted {
-		t.granted.set(n.ino, false)
-	}
 	if n.saved.record != nil {
 		t.c.state.Inodes.Remove(n.saved.key)
 	}
@@ -146,20 +141,22 @@ func (t *table) removeEmpty(nodes []*node) {
 	}
 }
 
-// revive makes pinned nodes for up to most of the evicted ones that have none, and reports whether more are left.
+// revive returns pinned nodes for up to most of the evicted ones, but for those that were granted a capability again, and
+// reports whether more are left.
 func (t *table) revive(most int) (nodes []*node, more bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	part := t.evicted[:min(most, len(t.evicted))]
 	for _, e := range part {
-		if t.nodes[e.ino] == nil {
-			n := newNode(t.c, e.ino)
-			n.use = e.use
-			n.granted = true
-			t.granted.set(e.ino, true)
-			n.pins.Add(1)
-			t.nodes[e.ino], nodes = n, append(nodes, n)
+		n := t.nodes[e.ino]
+		if n == nil {
+			n = newNode(t.c, e.ino)
+			n.use, t.nodes[e.ino] = e.use, n
 			t.byUse.Front(n)
+		}
+		if !n.granted.Swap(true) {
+			n.pins.Add(1)
+			nodes = append(nodes, n)
 		}
 	}
 	if t.evicted = t.evicted[len(part):]; len(t.evicted) == 0 {

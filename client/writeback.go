@@ -73,10 +73,10 @@ type nodeLock struct {
 func (l *nodeLock) Unlock() {
 	defer l.Mutex.Unlock()
 	l.n.proto.Dispatch()
+	l.n.noteActive()
 	if l.n.pins.Load() == 0 { // it may have been evicted
 		return
 	}
-	l.n.noteActive()
 	if state := l.n.c.state; state != nil {
 		l.n.save(state)
 	}

@@ -22,8 +22,6 @@ type grace struct {
 	presumed    bool       // they hold what their summaries allow
 	lastEntry   int64      // the time of the last entry before this master led
 	locksLogged bool       // see logUnknownLocks
-
-	orphans map[uint64][]inode.Ino // that each session held when this master began to lead
 }
 
 // Claims are narrower than summaries, so a new leader waits for them for a moment. A thousand mounts take longer.
@@ -72,7 +70,6 @@ func (l *loop) presumeMissing() {
 }
 
 func (l *loop) endGrace() {
-	l.grace.orphans = nil
 	roots := state.SnapsOf(l.st).Roots() // among them mirrors that were just promoted
 	for _, m := range state.MirrorsOf(l.st).All() {
 		roots = append(roots, m.Root)

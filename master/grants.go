@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/grants"
+	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -20,9 +21,13 @@ type grantHost struct{ host }
 func (h grantHost) State() *state.State                { return h.l.st }
 func (h grantHost) Recovery() grants.Recovery          { return h.l.chunks.Recovery }
 func (h grantHost) Nanos() int64                       { return h.l.nanos() }
-func (h grantHost) SummariesHold() bool                { return h.l.summariesHold() }
 func (h grantHost) BehindBarrier(ino inode.Ino) bool   { return h.l.barriers.Behind(ino) }
 func (h grantHost) MayHaveSwitched(dir inode.Ino) bool { return mayHaveSwitched(h.l.st, dir) }
+
+// SummariesHold is false where a power cut may cost the last entries unnoticed.
+func (h grantHost) SummariesHold() bool {
+	return h.l.summariesHold() && h.l.cfg.Sync != journal.SyncQuorum
+}
 
 func (h grantHost) MarkedByOthers(ino inode.Ino, session uint64) bool {
 	return h.l.conflicts.MarkedByOthers(ino, session)

@@ -279,7 +279,7 @@ func (l *loop) lead() {
 		l.locks.Expect(s.id)
 	}
 	l.grace = grace{since: l.now, missing: l.sortedSessions(), lastEntry: l.st.Time()}
-	l.grace.exact, l.grace.orphans = l.log.Survived() <= l.st.Leapt(), orphansBySession(l.st)
+	l.grace.exact = l.log.Survived() <= l.st.Leapt()
 	l.caughtUp()
 	l.guardClock()
 	l.events = events.New(host{l}, l.st)

@@ -235,30 +235,16 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) []
 		Held: m.Held, Cached: m.Cached, Returning: returning, Late: late, Successor: m.Successor,
 	})
 	s.listing = cacheListing{}
-	if returning {
-		l.releaseStale(s, l.grace.orphans[s.id])
-	} else if m.Session != 0 {
-		l.releaseStale(s, orphansBySession(l.st)[s.id])
-	}
+	l.releaseStale(s)
 	return kept
 }
 
 // releaseStale gives up holds on orphans that the mount no longer has open.
-func (l *loop) releaseStale(s *session, held []inode.Ino) {
+func (l *loop) releaseStale(s *session) {
+	held := state.OrphansOf(l.st, s.id)
 	if stale := slices.DeleteFunc(held, func(ino inode.Ino) bool { return l.caps.IsOpen(s.id, ino) }); len(stale) > 0 {
 		l.logFor(s, &state.ReleaseHold{Inos: stale}, nil)
 	}
-}
-
-func orphansBySession(st *state.State) map[uint64][]inode.Ino {
-	held := map[uint64][]inode.Ino{}
-	st.Orphans(func(ino inode.Ino, holds []uint64) bool {
-		for _, id := range holds {
-			held[id] = append(held[id], ino)
-		}
-		return true
-	})
-	return held
 }
 
 // attach ties a session to the connection of q.

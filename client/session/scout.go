@@ -22,7 +22,7 @@ const (
 
 	// The three hold for up to so many sessions, and grow with their number to mostStretch times as long.
 	fewSessions = 200
-	mostStretch = 8
+	mostStretch = 5
 )
 
 // scout keeps a connection to one master open and asks it all the time who

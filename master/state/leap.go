@@ -46,6 +46,7 @@ func (o *Leap) apply(s *State, _ *Entry, _ *Result) {
 	s.head.leapt, s.head.floor = o.Epoch, min(most, maxUses-leapUses)+leapUses
 	s.head.session += leapSessions
 	s.terms.parted = s.terms.granted
+	s.mounts.summaries = nil // the lost entries may have widened them
 }
 
 // Adopt gives a chunk that nobody writes the version of its copies, which a writer of the

@@ -327,6 +327,17 @@ func (s *State) Orphans(fn func(ino inode.Ino, holds []uint64) bool) {
 	}
 }
 
+// OrphansOf lists the orphans that a session holds, ascending.
+func OrphansOf(s *State, session uint64) (inos []inode.Ino) {
+	for slot, holds := range s.orphans {
+		if slices.Contains(holds, session) {
+			inos = append(inos, s.inodes.at(slot).number(slot))
+		}
+	}
+	slices.Sort(inos)
+	return inos
+}
+
 // Leases calls fn for all leased chunks until it returns false. fn must not
 // change the state.
 func (s *State) Leases(fn func(ChunkInfo) bool) {

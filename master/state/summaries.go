@@ -25,7 +25,7 @@ const Anything = inode.R | inode.D | inode.W | Locked
 const MaxListed = 8192
 
 // Summary is an upper bound of the capabilities and locks of a session. With it a new leader need not wait for a mount
-// that does not come. The inodes that the session makes are added to it.
+// that is late, or ask one whose filter has an inode by chance. The inodes that the session makes are added to it.
 type Summary struct {
 	Session uint64
 	Any     inode.Rights // it may hold these on every inode

@@ -13,7 +13,9 @@ var (
 // warmMutations break what a new leader knows of caches and of mounts that do not come, and how caches go back.
 var warmMutations = []aimed{
 	{mutation{"warm-filter-ignored", "a new leader revokes nothing that a mount has not named", unlisted,
-		"		case !s.filterHas(ino):", "		case true:"}, warm},
+		"		case !s.filterHas(ino),", "		case true,"}, warm},
+	{mutation{"warm-summary-hides-cache", "a new leader does not believe the filter of a mount that has come", summaries,
+		"&cacheRights != 0 || u.cached.Has(ino)\n", "&cacheRights != 0\n"}, [][]string{{"./master", "-run", "^TestFalsePositive"}}},
 	{mutation{"warm-list-ignored", "a filter ends without its list", unlisted,
 		"			m.enter(w, s, ino)\n", ""}, warm},
 	{mutation{"warm-filter-after-expiry", "a mount keeps a cache that no filter has protected", "master/sessions.go",

@@ -159,15 +159,18 @@ func (m *Manager) Narrow(id uint64, locks LockedFiles, brief bool) *state.Summar
 	}
 	u.misses = [classes]int{}
 	if brief {
-		if op.Any |= cacheRights; logged.Any&^op.Any == 0 {
-			u.keep(&logged)
-			return nil
-		}
+		op.Any |= cacheRights
 	}
-	now := m.listFor(s, &op.Summary, locks)
+	var now shape
+	useless := func() bool { return brief && logged.Any&^op.Any == 0 }
+	if !useless() {
+		now = m.listFor(s, &op.Summary, locks)
+	}
 	now.listed = len(u.listed)
-	if op.Any == logged.Any && (op.Any == state.Anything || now == u.shape || m.host.Nanos() < u.rests) {
-		u.keep(&logged)
+	if useless() || op.Any == logged.Any && (op.Any == state.Anything || now == u.shape || m.host.Nanos() < u.rests) {
+		if logged.Any != 0 { // it has listed some only to count misses
+			u.anywhere, u.listed = logged.Any, summaryOf(&logged).listed
+		}
 		return nil
 	}
 	if op.Any&cacheRights == 0 {
@@ -183,13 +186,6 @@ func (m *Manager) Narrow(id uint64, locks LockedFiles, brief bool) *state.Summar
 	now.listed = len(u.listed)
 	u.shape, u.rests = now, m.host.Nanos()+restPerRecord*int64(op.Cached.Capacity()+len(op.Listed))
 	return op
-}
-
-// keep forgets the inodes that were listed only to count misses.
-func (u *summary) keep(logged *state.Summary) {
-	if logged.Any != 0 {
-		u.anywhere, u.listed = logged.Any, summaryOf(logged).listed
-	}
 }
 
 // listFor fills in Listed, and widens Any where the session holds too much.
