@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// trio starts three voters.
+// trio starts three voters, whose leader no slow sync deposes.
 func trio(t *testing.T) (*wires, []*voter) {
 	w := &wires{logs: map[uint64]*Log{}, cut: map[uint64]bool{}}
 	var voters []*voter
 	for id := uint64(1); id <= 3; id++ {
-		voters = append(voters, w.start(t, id, t.TempDir()))
+		voters = append(voters, w.start(t, id, memDir(t)))
 	}
 	t.Cleanup(func() {
 		for _, v := range voters {
