@@ -111,14 +111,10 @@ type DirEntry struct {
 type WriteFlags struct {
 	Append bool   // write at the end of the file; the offset is ignored
 	Kill   bool   // clear suid and sgid (FUSE_WRITE_KILL_SUIDGID); file capabilities go with every write
-	Mapped bool   // pages that were changed through a mapping: all of these stay
+	Mapped bool   // pages that were changed through a mapping: all of these stay, and so does the size
 	Sync   bool   // return when it is durable, as after Sync(datasync)
 	More   bool   // the next WriteAt may be the rest of this one: other clients wait for it, for a second at most
 	Where  *int64 // when not nil, receives the offset that was written at
-
-	// CachedSize is the file's size in the caller's cache. If the file is shorter, it is not shared with other writers: a
-	// read would end that with an invalidation, beside which the kernel does not believe where the read has ended.
-	CachedSize int64
 }
 
 // Modes of Allocate, as in fallocate(2).

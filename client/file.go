@@ -148,11 +148,12 @@ func (f *File) Mode() uint32 {
 	return f.n.attr.Mode
 }
 
-// Size is the file's size as this client last knew it. It asks no master.
-func (f *File) Size() int64 {
+// KnownSize is the file's size as this client last knew it. It asks no master. If the file is shared with other writers it
+// may be longer.
+func (f *File) KnownSize() (size int64, shared bool) {
 	f.n.mu.Lock()
 	defer f.n.mu.Unlock()
-	return int64(f.n.attr.Size)
+	return int64(f.n.attr.Size), f.n.caps.Shared()
 }
 
 // KeepCache says whether pages that the kernel kept from an earlier open are
@@ -253,7 +254,9 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 	if err != nil {
 		return 0, err
 	}
-	p = p[:size]
+	if p = p[:size]; flags.Mapped { // a truncation may have overtaken them
+		p = p[:min(max(int64(n.attr.Size)-off, 0), int64(size))]
+	}
 	killed := false
 	defer func() {
 		if t := f.c.notifier(); killed && t != nil {
@@ -287,7 +290,7 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 			return 0, err
 		}
 	}
-	return len(p), nil
+	return size, nil
 }
 
 // write puts p among the unwritten data; urgent: and begins to make it durable.

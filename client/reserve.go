@@ -94,7 +94,7 @@ func (f *File) enterToWrite(
 ) (at int64, part int, r reservation, err error) {
 	n, plenty := f.n, f.c.space.take(size)
 	for alone := flags.Append || flags.Mapped || size == 0; ; n.mu.Unlock() { // W may be gone, and the end of the file elsewhere
-		if err := f.awaitW(ctx, off, flags.CachedSize, alone); err != nil {
+		if err := f.awaitW(ctx, off, alone); err != nil {
 			return 0, 0, r, err
 		}
 		shared := n.caps.Shared()

@@ -46,7 +46,7 @@ func (s *splitWrite) end(n *node) bool {
 // awaitW returns with mu held when f may be written until mu is released. The second part of a write goes on under
 // the use of the first, though W may be revoked already. Unless alone is set W may be shared, and is then good for the
 // chunk at off. After an error mu is not held.
-func (f *File) awaitW(ctx context.Context, off, cachedSize int64, alone bool) error {
+func (f *File) awaitW(ctx context.Context, off int64, alone bool) error {
 	n := f.n
 	if f.split.timer.Load() != nil {
 		n.mu.Lock()
@@ -63,7 +63,7 @@ func (f *File) awaitW(ctx context.Context, off, cachedSize int64, alone bool) er
 	if alone {
 		err = n.proto.Enter(ctx, inode.W)
 	} else {
-		err = n.proto.EnterAt(ctx, uint64(off), uint64(max(cachedSize, 0)))
+		err = n.proto.EnterAt(ctx, uint64(off))
 	}
 	if err == nil {
 		n.leave(inode.W)

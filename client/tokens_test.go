@@ -125,7 +125,7 @@ func TestUnusedTokenIsNotThatOfTheNextLease(t *testing.T) {
 	f := create(t, guest, "f")
 	writeSynced(t, f, pattern(100, 1), 0)
 	noError(t, Do(bg, keyed, &wire.Acquire{Ino: f.Ino(), Rights: inode.R}, &wire.AttrReply{})) // ends that lease
-	if err := f.awaitW(bg, 0, 0, true); err != nil {
+	if err := f.awaitW(bg, 0, true); err != nil {
 		t.Fatal(err)
 	}
 	w, err := f.n.leaseFor(bg, 0)

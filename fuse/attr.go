@@ -26,7 +26,7 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 	if v, ok := f.nodes.ViewFor(h.NodeId, &n.Attr); ok { // an earlier mount may have given its number to another
 		out.NodeId, out.Generation = f.nodes.Views.Answered(v, n.Attr.Ino), uint64(v.Snap)
 	}
-	if waited := f.uncover(h, &n.Attr, false); cacheable && !waited && !isStandIn(h) { // the name may have changed meanwhile
+	if waited, _ := f.uncover(h, &n.Attr, false); cacheable && !waited && !isStandIn(h) { // the name may have changed meanwhile
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
 	out.SetAttrTimeout(f.inodes.Get(n.Attr.Ino).Named(f.attrTTL(n)))
@@ -34,12 +34,12 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 }
 
 // uncover precedes an answer from which the kernel may take a larger size. forRead: the kernel wants only that.
-func (f *fileSystem) uncover(h *gofuse.InHeader, a *inode.Attr, forRead bool) (waited bool) {
-	f.notify.Uncover(f.inodes.Get(a.Ino), a, forRead, func() {
+func (f *fileSystem) uncover(h *gofuse.InHeader, a *inode.Attr, forRead bool) (waited, dropped bool) {
+	dropped = f.notify.Uncover(f.inodes.Get(a.Ino), a, forRead, func() {
 		waited = true
 		f.calls.Yield(h.Unique)
 	})
-	return waited
+	return waited, dropped
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are

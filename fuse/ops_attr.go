@@ -23,26 +23,37 @@ const (
 // GetAttr is stat(2) of an inode that the kernel knows.
 func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
-	// Only reads and seeks name their file. A raise makes the kernel discard the answer, which a check of
-	// permissions needs.
-	ctx, raise := f.context(cancel, &in.InHeader), in.Flags()&gofuse.FUSE_GETATTR_FH != 0 && !state.InTrash(in.NodeId)
+	n, ttl, err := f.tellAttr(f.context(cancel, &in.InHeader), &in.InHeader, in.Flags()&gofuse.FUSE_GETATTR_FH != 0)
+	if err != nil {
+		return abi.StatusOfInode(err)
+	}
+	out.SetTimeout(ttl)
+	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
+	return gofuse.OK
+}
+
+// tellAttr gets attributes for an answer, and sees to it that the kernel takes their size. forRead: it wants only that.
+func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRead bool) (client.Node, time.Duration, error) {
 	for {
-		q := f.inodes.Question(f.nodes.Ino(in.NodeId))
-		n, err := f.getAttr(ctx, &in.InHeader, raise)
+		q := f.inodes.Question(f.nodes.Ino(h.NodeId))
+		n, err := f.getAttr(ctx, h)
 		if err != nil {
-			return abi.StatusOfInode(err)
+			return n, 0, err
+		}
+		raise := false // that makes the kernel discard the answer, which a check of permissions needs
+		if !state.InTrash(h.NodeId) {
+			_, discarded := f.uncover(h, &n.Attr, forRead)
+			raise = forRead || discarded
 		}
 		if !raise || f.notify.Raise(ctx, q, int64(n.Attr.Size), n.AttrTTL > 0) {
-			out.SetTimeout(q.Answer(f.attrTTL(&n)))
-			abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
-			return gofuse.OK
+			return n, q.Answer(f.attrTTL(&n)), nil
 		}
 	}
 }
 
 // getAttr answers only when what the kernel does with a directory's attributes
 // is in order: it follows names in it.
-func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader, forRead bool) (client.Node, error) {
+func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client.Node, error) {
 	ino := f.nodes.Ino(h.NodeId)
 	f.dirs.AwaitExpired(ctx, ino, func() bool { return proc.OnlyLooks(h.Pid) })
 	if h.NodeId == gofuse.FUSE_ROOT_ID && ofMount(h.Pid) {
@@ -58,21 +69,17 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader, forRead
 	case isStandIn(h), n.Attr.Nlink == 0 && f.inodes.Get(ino) == nil: // the trash ends capabilities without a revocation
 		n.AttrTTL = 0
 	}
-	if err == nil {
-		f.uncover(h, &n.Attr, forRead)
-	}
 	return n, err
 }
 
 // Statx is asked for when somebody wants to know the time of birth.
 func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofuse.StatxOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
-	q := f.inodes.Question(f.nodes.Ino(in.NodeId))
-	n, err := f.getAttr(f.context(cancel, &in.InHeader), &in.InHeader, false)
+	n, ttl, err := f.tellAttr(f.context(cancel, &in.InHeader), &in.InHeader, false)
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
-	out.SetTimeout(q.Answer(f.attrTTL(&n)))
+	out.SetTimeout(ttl)
 	abi.FillStatx(&out.Statx, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
 }
@@ -102,9 +109,8 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
-	if in.Valid&gofuse.FATTR_SIZE != 0 {
-		o := f.inodes.Get(ino)
-		o.Truncated(int64(n.Attr.Size))
+	o := f.inodes.Get(ino)
+	if o.Resized(int64(n.Attr.Size)); in.Valid&gofuse.FATTR_SIZE != 0 {
 		f.wroteBesideTrash(ctx, o)
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
@@ -167,6 +173,6 @@ func (f *fileSystem) writeMapped(ctx *transport.Request, ino inode.Ino) {
 	if o := f.inodes.Get(ino); o != nil && o.MayBeMapped() {
 		f.calls.Yield(ctx.Unique)
 		f.notify.Data(ino)
-		o.Settled(ctx)
+		o.Stored(ctx)
 	}
 }

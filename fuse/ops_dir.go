@@ -71,8 +71,10 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		if eo == nil {
 			return false
 		}
-		// The kernel takes no inodes for "." and "..".
-		if off > behindDotDot && (e.Node.Attr.Kind != inode.Dir || f.listDirEntry(&in.InHeader, e.Node.Attr.Ino, e.Name)) {
+		// The kernel takes no inodes for "." and "..". It must take no old size for an open file.
+		outdated := e.Node.AttrTTL == 0 && f.inodes.Get(e.Node.Attr.Ino) != nil
+		if off > behindDotDot && !outdated &&
+			(e.Node.Attr.Kind != inode.Dir || f.listDirEntry(&in.InHeader, e.Node.Attr.Ino, e.Name)) {
 			f.fillFound(ctx, eo, &in.InHeader, &e.Node, true)
 			outs = append(outs, eo)
 		}

@@ -108,11 +108,11 @@ func (f *fileSystem) finishRead(r *reading, view *client.View) (n int, code gofu
 		return n, abi.StatusOf(err)
 	}
 	for err == nil && !r.fresh {
-		if n == 0 && r.off > 0 && !r.owned { // see cache/shortened.go
-			if r.page.Refuse() {
-				r.page.Arrived()
-				return 0, gofuse.EAGAIN
-			}
+		if n < len(r.buf) && !r.owned && r.page.Refuse(n) { // see cache/shortened.go
+			r.page.Arrived()
+			return 0, gofuse.EAGAIN
+		}
+		if n == 0 && r.off > 0 && !r.owned {
 			f.calls.AwaitBegun(r.ctx.Unique)
 			r.page.AwaitEarlier(r.ctx)
 		}
@@ -185,9 +185,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	}
 	if !mapped {
 		f.reached(in.Unique, h.open, int64(in.Offset))
-	}
-	if !mapped && written > 0 {
-		h.open.Extends(int64(in.Offset) + int64(written))
+		f.wrote(in.Unique, h, int64(in.Offset), int64(written))
 	}
 	if w.Kill && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
 		if err := f.killSgid(ctx, h.Ino, &in.InHeader); err != nil {
@@ -228,7 +226,7 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 		w.Mapped = true
 		return w
 	}
-	w.Sync, w.CachedSize = h.Direct && in.Flags&unix.O_DSYNC != 0, h.open.LikelySize()
+	w.Sync = h.Direct && in.Flags&unix.O_DSYNC != 0
 	if in.Flags&unix.O_APPEND != 0 {
 		w.Append = true
 		w.Where = new(int64)
@@ -323,13 +321,11 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	to.open.Bypass(most)
 	defer to.open.Bypass(-most)
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), most)
-	if n > 0 {
-		to.open.Extends(int64(in.OffOut) + int64(n))
-	}
 	if n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
 		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
 	}
 	f.reached(in.Unique, to.open, int64(in.OffOut))
+	f.wrote(in.Unique, to, int64(in.OffOut), n)
 	f.wroteBesideTrash(ctx, to.open)
 	if ctx.Killed() {
 		f.notify.Forget(to.Ino)
@@ -394,6 +390,17 @@ func (f *fileSystem) reached(request uint64, o *cache.Inode, off int64) {
 	if s, may := o.Cleared(off); may {
 		f.calls.Yield(request)
 		f.notify.Pages(o, s)
+	}
+}
+
+// wrote follows a write or a copy of n bytes, before it is answered.
+func (f *fileSystem) wrote(request uint64, h *handle, off, n int64) {
+	if n > 0 {
+		h.open.Extends(off + n)
+	}
+	if size, shared := h.file.KnownSize(); shared && h.open.MayBeLongerThan(size) {
+		f.calls.Yield(request)
+		f.notify.DropReadable(h.open)
 	}
 }
 

@@ -29,7 +29,7 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		return code
 	}
 	if flags&unix.O_TRUNC != 0 {
-		f.inodes.Settled(ctx, ino)
+		f.writeMapped(ctx, ino) // the kernel does not keep them from coming afterwards
 	}
 	reach := f.use
 	if flags&(unix.O_TRUNC|unix.O_ACCMODE) != unix.O_RDONLY {
@@ -98,10 +98,13 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 		Direct: mayGoAround && (flags&(unix.O_DIRECT|unix.O_APPEND) != 0 || follows),
 	})
 	h.file = file
-	h.open.Opened(file.Size())
+	if !f.store.Mount.MapsAll { // the kernel has just checked permissions
+		size, _ := file.KnownSize()
+		h.open.Opened(size)
+	}
 	if flags&unix.O_TRUNC != 0 {
-		h.open.Truncated(0)
-	} else if h.writable() && !h.Direct && !file.KeepCache() && flags&unix.O_CREAT == 0 {
+		h.open.Resized(0)
+	} else if h.writable() && !file.KeepCache() && flags&unix.O_CREAT == 0 {
 		h.open.Outgrown()
 	}
 	switch {
@@ -111,6 +114,9 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
 	case file.KeepCache() && !inTrash:
 		out.OpenFlags = gofuse.FOPEN_KEEP_CACHE
+	}
+	if out.OpenFlags&gofuse.FOPEN_KEEP_CACHE == 0 && !inTrash {
+		f.inodes.Uncached(h.open)
 	}
 	out.Fh = f.open.add(h)
 }

@@ -131,9 +131,6 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 		}
 		h := f.newHandle(*saved)
 		h.tool.Keep(left.Tools[uint64(fh)])
-		if size := left.Sizes[h.Ino]; size > 0 {
-			h.open.Opened(size)
-		}
 		f.open.put(fh, h)
 	}
 	f.tickets.Load(left.Tickets)

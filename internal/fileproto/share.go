@@ -22,9 +22,6 @@ type share struct {
 	last   uint32                // the chunk that a program has come to last
 	rested int64                 // when EndHold was called
 
-	shown uint64 // by askSize
-	ends  uint64 // counts the losses of a shared W
-
 	undelivered bool // a chunk was handed over while data was stranded, of which wire.AttrReply.Unchanged knows nothing
 
 	// earliest is the least mtime of a write. So each one shows in the file's mtime, whatever the clocks say, and a former
@@ -62,7 +59,7 @@ func (s *share) end() {
 	if s == nil {
 		return
 	}
-	s.earliest, s.shown, s.ends = 0, 0, s.ends+1
+	s.earliest = 0
 	for index, k := range s.chunks {
 		k.owned = false
 		s.tidy(index, k)
@@ -97,19 +94,12 @@ func (f *Inode) MayWrite(index uint32) bool {
 const shareTries = 3
 
 // EnterAt is Enter of W for a write at off. If W is shared then, the write must end with that chunk, and be made before
-// the lock is released. A file that is shorter than least is not shared.
-func (f *Inode) EnterAt(ctx context.Context, off, least uint64) error {
+// the lock is released.
+func (f *Inode) EnterAt(ctx context.Context, off uint64) error {
 	index := uint32(off / chunk.Size)
 	for tries := 0; tries < shareTries; {
 		if err := f.Enter(ctx, inode.S); err != nil || !f.caps.Shared() {
 			return err
-		}
-		if max(f.attr.Size, f.share.shown) < least {
-			f.Leave(inode.W)
-			if tries++; f.askSize(ctx) < least {
-				break
-			}
-			continue
 		}
 		k := f.share.lock(index)
 		f.share.last, k.at = index, uint32(off%chunk.Size)
@@ -135,19 +125,6 @@ func (f *Inode) EnterAt(ctx context.Context, off, least uint64) error {
 		f.awaitRetry(ctx, answers, retryMost)
 	}
 	return f.Enter(ctx, inode.W)
-}
-
-// askSize returns the size that all writers show together; 0: it is not known. Nobody shortens a file while it is shared.
-func (f *Inode) askSize(ctx context.Context) uint64 {
-	var reply wire.AttrReply
-	ends := f.share.ends
-	if f.call(ctx, &wire.GetAttr{Ino: f.ino}, &reply, func(Call, error) {}) != nil {
-		return 0
-	}
-	if f.share.ends == ends {
-		f.share.shown = reply.Attr.Size
-	}
-	return reply.Attr.Size
 }
 
 // acquireChunk asks the master for a chunk once. If it is granted, a use of W is counted.

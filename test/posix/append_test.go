@@ -2,7 +2,6 @@ package posix_test
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"os"
 	"sync"
@@ -121,53 +120,4 @@ func testOpenedBesideWriter(t *testing.T, p pair) {
 	_, err = f.ReadAt(got, 0)
 	must(t, err)
 	want(t, "the first bytes", string(got), "ab")
-}
-
-// The kernel learns of a smaller size only from an answer, which any notification beside it would make it discard.
-func testShortenedElsewhere(t *testing.T, p pair) {
-	const long, short = 8 << 20, 6<<20 + 5
-	for how, lengthen := range map[string]func(f *os.File, other string) (*os.File, error){
-		"write": func(f *os.File, _ string) (*os.File, error) {
-			_, err := f.WriteAt([]byte("x"), long-1)
-			return f, err
-		},
-		"ftruncate": func(f *os.File, _ string) (*os.File, error) { return f, f.Truncate(long) },
-		"fallocate": func(f *os.File, _ string) (*os.File, error) { return f, unix.Fallocate(int(f.Fd()), 0, long-1, 1) },
-		"before the open": func(f *os.File, other string) (*os.File, error) {
-			err := errors.Join(f.Close(), os.Truncate(other, long))
-			return open(t, f.Name(), os.O_RDONLY), err
-		},
-	} {
-		a, b := p.at(how)
-		f := open(t, a, os.O_RDWR|os.O_CREATE)
-		_, err := f.WriteString("first")
-		must(t, err)
-		_, err = f.Stat()
-		must(t, err)
-		f, err = lengthen(f, b)
-		must(t, errors.Join(err, os.Truncate(b, short)))
-		_, err = f.ReadAt(make([]byte, 1), 0)
-		must(t, err)
-		end, err := f.Seek(0, io.SeekEnd)
-		must(t, err)
-		want(t, "the end after "+how, end, short)
-	}
-}
-
-// A mount that only writes does not learn that the file was emptied. If it shared the file then, its own read would end that
-// with a notification, and the kernel would read zeros up to the old size.
-func testEmptiedAndShared(t *testing.T, p pair) {
-	const long, block = 1 << 20, 1000
-	a, b := p.at("f")
-	files := []*os.File{open(t, a, os.O_RDWR|os.O_CREATE), open(t, b, os.O_RDWR)}
-	for _, turns := range []int{8, 9} {
-		must(t, errors.Join(files[0].Truncate(long), files[1].Truncate(0)))
-		for i := range turns {
-			_, err := files[i%2].WriteAt(make([]byte, block), int64(i*block))
-			must(t, err)
-		}
-		n, err := unix.Pread(int(files[0].Fd()), make([]byte, long/2), 0)
-		must(t, err)
-		want(t, "the bytes read", n, turns*block)
-	}
 }

@@ -112,7 +112,7 @@ func (n *Invalidator) Idle() bool { return n.background.Load() == 0 }
 
 // Export saves what the kernel has cached, and returns what else it has yet to forget. No request may be in work.
 func (n *Invalidator) Export() *state.Handover {
-	h := &state.Handover{Names: map[inode.Ino][]string{}, Sizes: map[inode.Ino]int64{}}
+	h := &state.Handover{Names: map[inode.Ino][]string{}}
 	for i := range n.Dirs.shards {
 		s := &n.Dirs.shards[i]
 		s.mu.Lock()
@@ -125,7 +125,6 @@ func (n *Invalidator) Export() *state.Handover {
 	}
 	for _, o := range n.Inodes.all() {
 		n.Inodes.keep(o)
-		h.Sizes[o.ino] = o.LikelySize()
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -62,7 +62,7 @@ func (t *Inodes) Open(ino inode.Ino, cached bool) *Inode {
 	o := s.m[ino]
 	if o == nil {
 		o = &Inode{ino: ino, grants: anything(), Locks: state.LockOwners{Store: t.Store, Ino: ino}}
-		o.pages.readable = []fill{{Span: WholeInode}}
+		o.pages.readable, o.size.likely = []fill{{Span: WholeInode}}, unknownSize
 		s.m[ino] = o
 	}
 	o.refs++
@@ -73,6 +73,18 @@ func (t *Inodes) Open(ino inode.Ino, cached bool) *Inode {
 		o.mu.Unlock()
 	}
 	return o
+}
+
+// Uncached notes that the kernel is about to drop the pages of an inode, at an open.
+func (t *Inodes) Uncached(o *Inode) {
+	s := t.shard(o.ino)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if o.refs == 1 { // nobody can read them meanwhile
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.pages.readable = nil
+	}
 }
 
 // hold keeps an inode that is there until close.

@@ -153,13 +153,17 @@ func (n *Invalidator) Data(ino inode.Ino) {
 	o.doubtSize()
 	n.Inodes.keep(o)
 	answers := o.refetch()
-	d := o.once(func(by *notify.Sender) { n.dropNow(by, o, WholeInode) })
-	n.await(o, WholeInode, answers, d)
-	n.DropTrashPages(o)
-	d.Then(func() {
+	dropped := func() {
 		o.dropping(-1)
 		n.Inodes.Close(o, false)
-	})
+	}
+	if n.DropTrashPages(o); o.stillEmpty() {
+		dropped()
+		return
+	}
+	d := o.once(func(by *notify.Sender) { n.dropNow(by, o, WholeInode) })
+	n.await(o, WholeInode, answers, d)
+	d.Then(dropped)
 }
 
 // Closed is Data for many inodes that are not open. The kernel holds none of their pages, so one goroutine sends all

@@ -2,7 +2,7 @@ package cache
 
 // When another mount has made a file longer, the kernel goes on with the size that it had until a program reads behind
 // it. Meanwhile it may read the page in which that size ends, and gets all of its bytes. If a program then writes further
-// behind, newer kernels take the rest of that page for a hole that begins there, and clear it.
+// behind, newer kernels take what lies between for a hole, and clear that part of the page.
 //
 // Which size the kernel has is not known here. But it reads nothing behind it, so the page at stake is the highest one that
 // it has read since the other mount's turn. That one is dropped.
@@ -89,7 +89,7 @@ func (o *Inode) Cleared(off int64) (s Span, may bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	l := &o.pages.last
-	if !l.cached || off < l.end {
+	if !l.cached || off <= max(l.end-PageSize, o.size.raised) {
 		return Span{}, false
 	}
 	l.cached = false

@@ -72,7 +72,8 @@ type pages struct {
 	fills   []fill // READs that were answered since then and may be in pages
 
 	readable []fill // READs and WRITEs that may have left whole pages: see unfilled.go
-	refused  []fill // READs that were refused, and whose pages may still be there, empty
+	unfilled []fill // refused READs, WRITEs and raises whose pages may still be there
+	emptied  bool   // by DropReadable
 	last     lastPage
 }
 
@@ -193,7 +194,9 @@ func (o *Inode) BeginWrite(s Span, mapped bool) *PageIO {
 	o.pages.used = true
 	o.grants.grant(&o.grants.pages)
 	o.savePages()
-	o.pages.mayFill(s.wholePages())
+	if o.pages.mayFill(s.wholePages()); !mapped && o.pages.last.doubted {
+		o.pages.mayLeave(s)
+	}
 	o.pages.writes = append(o.pages.writes, io)
 	return io
 }
@@ -280,7 +283,7 @@ func (o *Inode) endDrop(begun uint64, s Span) {
 	p.dropped = p.seq
 	gone := func(f fill) bool { return f.seq < begun && s.Off <= f.Off && f.End <= s.End }
 	p.fills = slices.DeleteFunc(p.fills, gone)
-	p.refused = slices.DeleteFunc(p.refused, gone)
+	p.unfilled = slices.DeleteFunc(p.unfilled, gone)
 	p.readable = slices.DeleteFunc(p.readable, gone)
 }
 

@@ -1,8 +1,8 @@
 package cache
 
 import (
-	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 
@@ -14,10 +14,13 @@ import (
 // The kernel asks for a file's size before SEEK_END, and before a read that reaches behind the size that it has. It
 // discards the answer if it has had a notification, another answer or a write in the meantime, or is extending the
 // file. Then the call goes by the old size. So the mount raises the kernel's size before it answers. It has no such
-// means to lower it (see shortened.go), so it sends no notification for an answer that shows a shortened file.
+// means to lower it (see shortened.go), so it drops no page for an answer that shows a shortened file.
 //
 // A larger size uncovers the rest of the page in which the old one ended. The mount drops that page first if it may
 // lack the bytes of a write in work, or if the kernel may have cleared them (lengthened.go).
+
+// unknownSize is size.likely until the first answer after a takeover, or after an open that had none.
+const unknownSize = math.MaxInt64
 
 // size is what the mount knows of the kernel's size of an open file. Inode.mu guards all but raising.
 type size struct {
@@ -53,18 +56,20 @@ func (s *size) tell(end int64) {
 	s.end, s.raised = end, min(s.raised, end)
 }
 
-// Opened notes the size of a file at an open.
+// Opened notes the size that the kernel has at an open.
 func (o *Inode) Opened(size int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.size.likely = cmp.Or(o.size.likely, size)
+	if o.size.likely == unknownSize {
+		o.size.likely = size
+	}
 }
 
-// LikelySize is the kernel's size, or more.
-func (o *Inode) LikelySize() int64 {
+// MayBeLongerThan says whether the kernel's size may be.
+func (o *Inode) MayBeLongerThan(size int64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.size.likely
+	return o.size.likely > size
 }
 
 // Extends notes that the kernel's size is about to become no smaller.
@@ -83,8 +88,9 @@ func (o *Inode) shortens(size int64) bool {
 	return size < before
 }
 
-// Truncated notes that a truncation is about to be answered. The inode is nil if it is not open.
-func (o *Inode) Truncated(to int64) {
+// Resized notes a size that the kernel is about to take in any case, from a SETATTR or an O_TRUNC. The inode is nil if it
+// is not open.
+func (o *Inode) Resized(to int64) {
 	if o != nil {
 		o.size.raising.Lock()
 		defer o.size.raising.Unlock()
@@ -94,15 +100,16 @@ func (o *Inode) Truncated(to int64) {
 }
 
 // Uncover must precede an answer that has a file's size. The inode is nil if it is not open. forRead says that the
-// answer serves no check of permissions.
-func (n *Invalidator) Uncover(o *Inode, a *inode.Attr, forRead bool, waits func()) {
+// answer serves no check of permissions. After it has dropped a page the kernel discards the answer.
+func (n *Invalidator) Uncover(o *Inode, a *inode.Attr, forRead bool, waits func()) (dropped bool) {
 	if o == nil {
-		return
+		return false
 	}
 	size := int64(a.Size)
 	if lacking := o.lacking(); lacking > 0 && size > 0 {
 		waits()
 		n.Pages(o, Span{max(size-lacking, 0), size}) // the kernel sends one extending write at a time
+		dropped = true
 	}
 	if reads := o.readsAtEnd(size); len(reads) > 0 {
 		waits()
@@ -114,12 +121,14 @@ func (n *Invalidator) Uncover(o *Inode, a *inode.Attr, forRead bool, waits func(
 	urgent = o.shortens(size) || urgent
 	if s, may := o.uncovered(size); may {
 		if urgent {
-			return // a drop would make the kernel discard this answer, so the next one does it
+			return dropped // a drop would make the kernel discard this answer, so the next one does it
 		}
 		waits()
 		n.Pages(o, s)
+		dropped = true
 	}
 	o.answer(size)
+	return dropped
 }
 
 // lacking is how many bytes the writes in work have that may be missing in pages.
@@ -143,7 +152,7 @@ func (o *Inode) lacking() int64 {
 // the file without a revocation. It returns false if a truncation may have overtaken q: the size must be read again.
 func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable bool) bool {
 	o := q.o
-	if o == nil || size < q.likely {
+	if o == nil {
 		return true
 	}
 	needed, doubted := o.needsRaise(size, stable)
@@ -151,7 +160,7 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 		return true
 	}
 	caller.Waits(ctx)
-	if doubted {
+	if doubted && size >= q.likely {
 		n.dropLastPage(ctx, o)
 	}
 	o.size.raising.RLock()
@@ -166,7 +175,7 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 	}).Await(heldPatience) // the kernel sets the size before it waits for the last page
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if stable && o.size.doubts == q.doubts {
+	if o.pages.mayLeave(Span{size - 1, size}); stable && o.size.doubts == q.doubts {
 		o.size.raised = max(o.size.raised, size)
 	}
 	return true

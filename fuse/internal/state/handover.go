@@ -16,8 +16,6 @@ type Handover struct {
 	// What the kernel has yet to forget.
 	Names map[inode.Ino][]string `json:"names,omitempty"`
 	Attrs []inode.Ino            `json:"attrs,omitempty"`
-
-	Sizes map[inode.Ino]int64 `json:"sizes,omitempty"` // that the kernel has of open files
 }
 
 // SetHandover stores h; nil removes it.

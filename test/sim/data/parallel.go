@@ -88,7 +88,7 @@ func (f *open) writeAt(off uint64, p []byte) error {
 	}
 	defer f.m.endChange()
 	for len(p) > 0 {
-		err := f.proto.EnterAt(forever, off, 0)
+		err := f.proto.EnterAt(forever, off)
 		if f.unlock(); err != nil {
 			return err
 		}
