@@ -339,6 +339,9 @@ func (h *handles) hint(s model.Step) error {
 	if s.Op == model.Close {
 		return h.close()
 	}
+	if s.Op == model.List {
+		return h.list()
+	}
 	fd, err := h.fd(s.Via)
 	if err != nil {
 		return err
@@ -349,6 +352,8 @@ func (h *handles) hint(s model.Step) error {
 			return unix.Fsync(fd)
 		case model.Fdatasync:
 			return unix.Fdatasync(fd)
+		case model.Chmod:
+			return unix.Fchmod(fd, 0o644)
 		case model.Syncfs:
 			return unix.Syncfs(fd)
 		case model.SyncRange:
@@ -364,6 +369,42 @@ func (h *handles) hint(s model.Step) error {
 		}
 		panic("BUG: " + s.String())
 	})
+}
+
+// list makes a model.List.
+func (h *handles) list() error {
+	fd, open := h.open[model.Directory]
+	if !open {
+		fd, err := openFile(filepath.Dir(h.path), unix.O_DIRECTORY)
+		if err == nil {
+			h.open[model.Directory] = fd
+		}
+		return err
+	}
+	delete(h.open, model.Directory)
+	err := again(func() error { _, err := unix.Getdents(fd, make([]byte, 32<<10)); return err })
+	return errors.Join(err, unix.Close(fd))
+}
+
+// size is that of fstat(2) if the file is open and byName is not set, or else of stat(2).
+func (h *handles) size(byName bool) (int64, error) {
+	var st unix.Stat_t
+	err := again(func() error {
+		if fd, open := h.open[model.Plain]; open && !byName {
+			return unix.Fstat(fd, &st)
+		}
+		return unix.Stat(h.path, &st)
+	})
+	return st.Size, err
+}
+
+// end makes a model.End.
+func (h *handles) end() (int64, error) {
+	fd, err := h.fd(model.Plain)
+	if err != nil {
+		return 0, err
+	}
+	return unix.Seek(fd, 0, unix.SEEK_END)
 }
 
 // replace makes another file with the data and gives it this one's name; the old one, still open, must keep its bytes.

@@ -149,6 +149,9 @@ func (f *file) do(s model.Step) (err error) {
 		return f.read(s)
 	case model.Stat:
 		return f.stat(s.On)
+	case model.End:
+		size, err := h.end()
+		return cmp.Or(err, f.compareSize(s.Op, s.On, size))
 	case model.Holes:
 		err = f.holes(s.On)
 	case model.Replace, model.Recreate:
@@ -184,12 +187,13 @@ func (f *file) read(s model.Step) error {
 }
 
 func (f *file) stat(on int) error {
-	var st unix.Stat_t
-	if err := again(func() error { return unix.Stat(f.on[on].path, &st) }); err != nil {
-		return err
-	}
-	if want := f.history.Now().Size(); st.Size != want {
-		return &difference{fmt.Sprintf("stat on mount %d: size %#x instead of %#x", on+1, st.Size, want), on, -1, 0}
+	size, err := f.on[on].size(len(f.made)%2 == 0)
+	return cmp.Or(err, f.compareSize(model.Stat, on, size))
+}
+
+func (f *file) compareSize(by model.Op, on int, size int64) error {
+	if want := f.history.Now().Size(); size != want {
+		return &difference{fmt.Sprintf("%s on mount %d: size %#x instead of %#x", by, on+1, size, want), on, -1, 0}
 	}
 	return nil
 }

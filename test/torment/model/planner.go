@@ -66,7 +66,7 @@ func kinds() []kind {
 		{4, (*Planner).load, []Op{Load}},
 		{4, (*Planner).readDirect, []Op{Read}},
 		{1, (*Planner).holes, []Op{Holes}},
-		{1, (*Planner).stat, []Op{Stat}},
+		{8, (*Planner).stat, []Op{Stat, End, Chmod, List}},
 	}
 }
 
@@ -414,7 +414,7 @@ func (p *Planner) together() {
 		off := p.base + half*window/2 + p.rnd.Int64N(window/2)
 		p.do(Step{Op: Write, On: on, Off: off, Data: p.data(p.upTo(min(most, p.top()-off)))})
 		if p.rnd.IntN(6) == 0 {
-			p.do(Step{Op: []Op{Stat, Stat, Fsync}[p.rnd.IntN(3)], On: p.turn()})
+			p.do(Step{Op: []Op{Stat, Stat, End, List, Fsync, Fsync}[p.rnd.IntN(6)], On: p.turn()})
 		}
 	}
 	p.readAll()
@@ -473,4 +473,7 @@ func (p *Planner) readDirect() {
 }
 
 func (p *Planner) holes() { p.do(Step{Op: Holes, On: p.turn()}) }
-func (p *Planner) stat()  { p.do(Step{Op: Stat, On: p.turn()}) }
+
+func (p *Planner) stat() {
+	p.do(Step{Op: []Op{Stat, End, End, Chmod, List, List}[p.rnd.IntN(6)], On: p.turn()})
+}

@@ -38,6 +38,7 @@ const (
 	SpliceOut Op = "splice-out"
 	Holes     Op = "holes" // SEEK_DATA and SEEK_HOLE over all of the file
 	Stat      Op = "stat"
+	End       Op = "SEEK_END"
 
 	Fsync     Op = "fsync"
 	Fdatasync Op = "fdatasync"
@@ -45,7 +46,9 @@ const (
 	SyncRange Op = "sync-range" // sync_file_range(2): starts to write and promises nothing
 	Forget    Op = "dontneed"   // posix_fadvise(2)
 	WillNeed  Op = "willneed"
-	Close     Op = "close" // all descriptors of a mount
+	Chmod     Op = "fchmod" // its answer has the size
+	List      Op = "list"   // opens the directory, or reads the one that is open
+	Close     Op = "close"  // all descriptors of a mount
 	Pause     Op = "pause"
 )
 
@@ -58,7 +61,8 @@ const (
 	Appending Via = "O_APPEND"
 	Sync      Via = "O_SYNC"
 	Dsync     Via = "O_DSYNC"
-	Held      Via = "held" // a mapping that stays until the descriptors are closed
+	Directory Via = "directory" // that of the file
+	Held      Via = "held"      // a mapping that stays until the descriptors are closed
 )
 
 // Step is one thing that is done to a file.
