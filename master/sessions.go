@@ -235,7 +235,9 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) []
 		Held: m.Held, Cached: m.Cached, Returning: returning, Late: late, Successor: m.Successor,
 	})
 	s.listing = cacheListing{}
-	l.releaseStale(s)
+	if m.Session != 0 {
+		l.releaseStale(s)
+	}
 	return kept
 }
 
