@@ -166,6 +166,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		h.open.Settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
 		f.wroteAround(h, in, w.Where)
+		f.wrote(in.Unique, h, int64(in.Offset), int64(written))
 	} else {
 		io := h.open.BeginWrite(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}, mapped)
 		h.open.Settled(ctx)
@@ -180,12 +181,9 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		}
 		if !mapped {
 			f.wroteThrough(h, in.Unique, io, w.Where, stale)
+			f.wrote(in.Unique, h, int64(in.Offset), int64(written)) // while it is known which page the kernel holds
 		}
 		io.Answered()
-	}
-	if !mapped {
-		f.reached(in.Unique, h.open, int64(in.Offset))
-		f.wrote(in.Unique, h, int64(in.Offset), int64(written))
 	}
 	if w.Kill && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
 		if err := f.killSgid(ctx, h.Ino, &in.InHeader); err != nil {
@@ -324,7 +322,6 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	if n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
 		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
 	}
-	f.reached(in.Unique, to.open, int64(in.OffOut))
 	f.wrote(in.Unique, to, int64(in.OffOut), n)
 	f.wroteBesideTrash(ctx, to.open)
 	if ctx.Killed() {
@@ -395,7 +392,7 @@ func (f *fileSystem) reached(request uint64, o *cache.Inode, off int64) {
 
 // wrote follows a write or a copy of n bytes, before it is answered.
 func (f *fileSystem) wrote(request uint64, h *handle, off, n int64) {
-	if n > 0 {
+	if f.reached(request, h.open, off); n > 0 {
 		h.open.Extends(off + n)
 	}
 	if size, shared := h.file.KnownSize(); shared && h.open.MayBeLongerThan(size) {
