@@ -57,13 +57,18 @@ func (a *async) begin(session uint64) {
 	a.queue.Log.Begin(session, "")
 }
 
-// mostEntries bounds those of a run.
-const mostEntries = 250
+// mostEntries bounds those of a run, and mostRounds those of a maker. Makers wake each other, so they get ever faster while
+// a rule refuses them.
+const (
+	mostEntries = 250
+	mostRounds  = 20_000
+)
 
 // maker is a program that makes directories and files and moves the files, mostly without waiting for the master.
 func (m *mount) maker() {
 	w := m.w
-	for m.busy++; !w.Calm && len(w.access.entries) < mostEntries; {
+	m.busy++
+	for n := 0; n < mostRounds && !w.Calm && len(w.access.entries) < mostEntries; n++ {
 		if w.Now < w.access.hurry {
 			w.Sleep(w.Between(0, 2*seed.Ms+w.plan.log/4))
 		} else {
