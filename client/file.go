@@ -254,9 +254,11 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 	if err != nil {
 		return 0, err
 	}
-	if p = p[:size]; flags.Mapped { // a truncation may have overtaken them
-		p = p[:min(max(int64(n.attr.Size)-off, 0), int64(size))]
+	done := size
+	if flags.Mapped {
+		done = len(p)
 	}
+	p = p[:size]
 	killed := false
 	defer func() {
 		if t := f.c.notifier(); killed && t != nil {
@@ -290,7 +292,7 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 			return 0, err
 		}
 	}
-	return size, nil
+	return done, nil
 }
 
 // write puts p among the unwritten data; urgent: and begins to make it durable.

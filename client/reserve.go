@@ -88,7 +88,7 @@ func (r *reservation) end() {
 
 // enterToWrite returns with mu held when part of the size bytes may be written at off, or at the end of the file with
 // Append: W is held, f knows of all failures unless it is Mapped, and the chunkservers have space. The part is less than
-// all only under a shared W. The caller ends r when it has written.
+// all only under a shared W, or where Mapped pages reach behind the end. The caller ends r when it has written.
 func (f *File) enterToWrite(
 	ctx context.Context, off int64, size int, flags WriteFlags,
 ) (at int64, part int, r reservation, err error) {
@@ -107,7 +107,9 @@ func (f *File) enterToWrite(
 		if flags.Append {
 			off = int64(n.attr.Size)
 		}
-		if !flags.Mapped {
+		if flags.Mapped { // a truncation may have overtaken the pages
+			size = int(min(max(int64(n.attr.Size)-off, 0), int64(size)))
+		} else {
 			err = f.writeFailure(ctx)
 		}
 		if err = cmp.Or(err, f.mayWrite(off)); err == nil && uint64(off)+uint64(size) > inode.SizeMax {

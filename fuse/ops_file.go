@@ -108,11 +108,11 @@ func (f *fileSystem) finishRead(r *reading, view *client.View) (n int, code gofu
 		return n, abi.StatusOf(err)
 	}
 	for err == nil && !r.fresh {
-		if n < len(r.buf) && !r.owned && r.page.Refuse(n) { // see cache/shortened.go
-			r.page.Arrived()
-			return 0, gofuse.EAGAIN
-		}
-		if n == 0 && r.off > 0 && !r.owned {
+		if n == 0 && r.off > 0 && !r.owned { // see cache/shortened.go
+			if r.page.Refuse() {
+				r.page.Arrived()
+				return 0, gofuse.EAGAIN
+			}
 			f.calls.AwaitBegun(r.ctx.Unique)
 			r.page.AwaitEarlier(r.ctx)
 		}
@@ -165,6 +165,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	if h.Direct && !mapped {
 		h.open.Settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
+		f.followReads(ctx, h)
 		f.wroteAround(h, in, w.Where)
 		f.wrote(in.Unique, h, int64(in.Offset), int64(written))
 	} else {
@@ -180,6 +181,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 			f.notify.DropRefused(io, data, written)
 		}
 		if !mapped {
+			f.followReads(ctx, h)
 			f.wroteThrough(h, in.Unique, io, w.Where, stale)
 			f.wrote(in.Unique, h, int64(in.Offset), int64(written)) // while it is known which page the kernel holds
 		}
@@ -319,7 +321,7 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	to.open.Bypass(most)
 	defer to.open.Bypass(-most)
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), most)
-	if n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
+	if f.followReads(ctx, to); n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
 		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
 	}
 	f.wrote(in.Unique, to, int64(in.OffOut), n)
@@ -352,7 +354,7 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 		return abi.StatusOf(err)
 	}
 	code = abi.StatusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
-	if code == gofuse.OK && in.Mode&client.AllocKeepSize == 0 {
+	if f.followReads(ctx, h); code == gofuse.OK && in.Mode&client.AllocKeepSize == 0 {
 		h.open.Extends(int64(in.Offset + in.Length))
 	}
 	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
@@ -387,6 +389,14 @@ func (f *fileSystem) reached(request uint64, o *cache.Inode, off int64) {
 	if s, may := o.Cleared(off); may {
 		f.calls.Yield(request)
 		f.notify.Pages(o, s)
+	}
+}
+
+// followReads keeps a change from overtaking the READ by which the kernel learns that the file has become shorter.
+func (f *fileSystem) followReads(ctx *transport.Request, h *handle) {
+	if size, _ := h.file.KnownSize(); h.open.MayBeLongerThan(size) && h.open.PageCached() {
+		f.calls.AwaitBegun(ctx.Unique)
+		h.open.AwaitReads(ctx)
 	}
 }
 

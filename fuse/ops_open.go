@@ -59,6 +59,8 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	f.opened(file, &in.InHeader, flags, out)
 	if flags&unix.O_TRUNC != 0 {
 		f.wroteBesideTrash(ctx, f.inodes.Get(ino))
+	} else if f.store.Mount.MapsAll && flags&unix.O_ACCMODE != unix.O_RDONLY { // the kernel has not asked for attributes
+		f.raiseSize(ctx, ino)
 	}
 	return gofuse.OK
 }
@@ -98,8 +100,7 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 		Direct: mayGoAround && (flags&(unix.O_DIRECT|unix.O_APPEND) != 0 || follows),
 	})
 	h.file = file
-	if !f.store.Mount.MapsAll { // the kernel has just checked permissions
-		size, _ := file.KnownSize()
+	if size, shared := file.KnownSize(); !shared && !f.store.Mount.MapsAll { // the kernel has just checked permissions
 		h.open.Opened(size)
 	}
 	if flags&unix.O_TRUNC != 0 {

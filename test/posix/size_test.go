@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -153,6 +154,9 @@ func testWriteInTheLastPage(t *testing.T, p pair) {
 		putAt(t, a, off, 1)
 	}
 	want(t, "the zeros", bytes.Count(readOnce(t, a, 100, 100), []byte{0}), 0)
+	must(t, a.Truncate(0))
+	putAt(t, a, 0, 10)
+	putAt(t, a, 20, 10) // the kernel holds that page meanwhile
 }
 
 func testMappedBesideWriter(t *testing.T, p pair) {
@@ -189,5 +193,24 @@ func testStoresAreCutOff(t *testing.T, p pair) {
 			must(t, errors.Join(empty(), a.Sync()))
 			want(t, "the size after "+how, fstat(t, b).Size, 0)
 		}
+	}
+}
+
+// A new size makes the kernel clear what lies behind the one that it has had, also in a page that it is yet to write.
+func testStoreBesideAppend(t *testing.T, p pair) {
+	for how, resize := range map[string]func(*os.File) error{
+		"fchmod":    func(f *os.File) error { return f.Chmod(0o600) },
+		"ftruncate": func(f *os.File) error { return f.Truncate(8192) },
+		"write":     func(f *os.File) error { putAt(t, f, 8192, 1); return nil },
+		"fstat":     func(f *os.File) error { _, err := f.Stat(); return err },
+		"fallocate": func(f *os.File) error { return unix.Fallocate(int(f.Fd()), 0, 8192, 1) },
+	} {
+		a, b := openBoth(t, p, how)
+		putAt(t, a, 0, 100)
+		m := mapFirst(t, a, 4096)
+		putAt(t, b, 100, 1000)
+		m[0] = 'y'
+		must(t, errors.Join(resize(a), a.Sync()))
+		want(t, "the bytes after "+how, string(readOnce(t, b, 0, 1100)) == "y"+strings.Repeat("x", 1099), true)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
 	"github.com/varvefs/varve/test/seeds"
 )
@@ -59,6 +60,7 @@ func TestTwoMounts(t *testing.T) {
 		"WriteInTheLastPage":    testWriteInTheLastPage,
 		"MappedBesideWriter":    testMappedBesideWriter,
 		"StoresAreCutOff":       testStoresAreCutOff,
+		"StoreBesideAppend":     testStoreBesideAppend,
 		"SameDirectory":         testSameDirectory,
 		"MovedIntoContended":    testMovedIntoContended,
 		"MovedDirectory":        testMovedDirectory,
@@ -84,6 +86,9 @@ func TestTwoMounts(t *testing.T) {
 			must(t, os.Chmod(p.a, 0o777))
 			finishes(t, func() { test(t, p) })
 		})
+	}
+	if logs := process.Logs(c.Dir()); strings.Contains(logs, "does not take a notification") {
+		t.Error("a notification has waited for a request of its own mount")
 	}
 }
 

@@ -97,7 +97,7 @@ func (o *Inode) load(key memtable.Key, r *state.Cached) {
 	} else {
 		o.grants.pages = 0
 	}
-	p.used, p.last = r.Used, lastPage{r.Doubted, r.LastPage, r.LastPage != 0}
+	p.used, p.last = r.Used, lastPage{doubted: r.Doubted, end: r.LastPage, cached: r.LastPage != 0}
 }
 
 // Pause says that no requests are read until end is called. Meanwhile the kernel holds pages for requests of which
@@ -147,6 +147,7 @@ func (t *Inodes) all() (list []*Inode) {
 func (t *Inodes) Import() (lost []inode.Ino) {
 	for _, o := range t.all() {
 		o.saved.outdated = true
+		o.pages.mayLeave(WholeInode)
 	}
 	for key, r := range t.Store.Cached.All() {
 		if o := t.Get(r.Ino); o != nil {

@@ -15,6 +15,7 @@ package cache
 type lastPage struct {
 	doubted bool  // the file may have been changed elsewhere since it was opened
 	end     int64 // of the page
+	written int64 // where the highest write since then has ended
 	cached  bool  // it was read since it was last dropped for this reason
 }
 
@@ -72,6 +73,17 @@ func (o *Inode) answer(size int64) {
 	o.size.answered = size
 }
 
+// MayClearStores says whether a size from a SETATTR could make the kernel clear a part of a page, and then write it for
+// a store into a mapping. The inode is nil if it is not open.
+func (o *Inode) MayClearStores() bool {
+	if o == nil {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.mappable > 0 && o.pages.last.end > 0
+}
+
 // access is what the kernel checks permissions by.
 type access struct{ mode, uid, gid uint32 }
 
@@ -89,7 +101,7 @@ func (o *Inode) Cleared(off int64) (s Span, may bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	l := &o.pages.last
-	if !l.cached || off <= max(l.end-PageSize, o.size.raised) {
+	if !l.cached || off <= max(l.end-PageSize, l.written, o.size.raised) {
 		return Span{}, false
 	}
 	l.cached = false

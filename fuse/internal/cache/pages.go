@@ -72,7 +72,7 @@ type pages struct {
 	fills   []fill // READs that were answered since then and may be in pages
 
 	readable []fill // READs and WRITEs that may have left whole pages: see unfilled.go
-	unfilled []fill // refused READs, WRITEs and raises whose pages may still be there
+	unfilled []fill // failed READs, WRITEs and raises whose pages may still be there
 	emptied  bool   // by DropReadable
 	last     lastPage
 }
@@ -163,7 +163,9 @@ func (io *PageIO) Arrived() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := &o.pages
-	p.reads = without(p.reads, io)
+	if p.reads = without(p.reads, io); !io.final {
+		p.mayLeave(io.Span)
+	}
 	if io.final && p.stirred() {
 		p.seq++
 		p.fills = remember(p.fills, fill{io.Span, p.seq})

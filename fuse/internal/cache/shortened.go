@@ -16,28 +16,31 @@ import (
 // what somebody comes to. Any other is answered after all that lie before it. Those are known if the kernel has sent
 // them earlier: a READ keeps the right to read until it is in Inode.pages.
 //
-// Nor does the kernel believe a READ that a write or a notification has overtaken. So where programs write, the read-ahead
-// that comes to the new end is refused, too. And since a read ends a shared W, and with it the pages, a mount keeps none
-// under a shared W while the kernel's size may be too large.
+// Nor does the kernel believe a READ that a write or a notification has overtaken. So while the kernel's size may be too
+// large, a write waits for the read-ahead. And the mount keeps no pages under a shared W, since its own read ends that.
 
-// Refuse says whether a READ that has brought only n bytes is to be refused, and notes that. It must surely read ahead: one
-// that a program waits for has a single page, or a folio that was left unfilled.
-func (io *PageIO) Refuse(n int) bool {
+// Refuse says whether a READ from behind the end surely reads ahead. One that a program waits for has a single page, or a
+// folio that was left unfilled. But a single page is refused, too, if the READ of an unfilled one before it is yet to come.
+func (io *PageIO) Refuse() bool {
 	o := io.open
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	p, several := &o.pages, io.End-io.Off > PageSize
-	var refuse bool
-	if n == 0 && io.Off > 0 { // the READ of an unfilled page before it is yet to come
-		refuse = several || slices.ContainsFunc(p.unfilled, func(f fill) bool { return f.Off < io.Off })
-	} else if p.last.doubted && (o.mappable > 0 || p.wrote != 0) {
-		refuse = several && io.Off+int64(n) < o.size.likely && o.size.likely != unknownSize
+	unfilled := o.pages.unfilled
+	return !slices.ContainsFunc(unfilled, func(f fill) bool { return f.overlaps(io.Span) }) &&
+		(io.End-io.Off > PageSize || slices.ContainsFunc(unfilled, func(f fill) bool { return f.Off < io.Off }))
+}
+
+// AwaitReads returns when the kernel has the answers to the READs in work. They may wait for a mount that waits for us.
+func (o *Inode) AwaitReads(ctx context.Context) {
+	o.mu.Lock()
+	reads := slices.Clone(o.pages.reads)
+	o.mu.Unlock()
+	if len(reads) > 0 {
+		caller.Waits(ctx)
+		limited, cancel := context.WithTimeout(context.Background(), Patience)
+		defer cancel()
+		awaitAll(limited, reads)
 	}
-	if !refuse || slices.ContainsFunc(p.unfilled, func(f fill) bool { return f.overlaps(io.Span) }) {
-		return false
-	}
-	p.mayLeave(io.Span)
-	return true
 }
 
 // mayLeave notes that pages of s may stay in the cache unfilled. mu is held.

@@ -49,6 +49,7 @@ func (o *Inode) Ends(at int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.size.tell(at)
+	o.pages.last.written = min(o.pages.last.written, at)
 }
 
 func (s *size) tell(end int64) {
@@ -76,7 +77,7 @@ func (o *Inode) MayBeLongerThan(size int64) bool {
 func (o *Inode) Extends(to int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.size.likely = max(o.size.likely, to)
+	o.size.likely, o.pages.last.written = max(o.size.likely, to), max(o.pages.last.written, to)
 }
 
 // shortens notes a size that is about to be answered, and says whether the kernel has a larger one.
@@ -179,6 +180,12 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 		o.size.raised = max(o.size.raised, size)
 	}
 	return true
+}
+
+// RaiseOnly is Raise without the drop of a page, which may have to wait for the request in work.
+func (n *Invalidator) RaiseOnly(ctx context.Context, q Question, size int64, stable bool) {
+	q.likely = unknownSize
+	n.Raise(ctx, q, size, stable)
 }
 
 // needsRaise says whether the kernel's size may be smaller, and whether another mount may be the cause.
