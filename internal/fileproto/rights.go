@@ -119,7 +119,9 @@ func (f *Inode) learn(a *inode.Attr) {
 	*f.known, *attr = true, *a
 	if d := f.data; d != nil {
 		if shown && f.caps.Shared() || !d.Learn(a.Size, a.Mtime, shown) {
-			attr.Size, attr.Mtime = local.Size, local.Mtime
+			if attr.Size, attr.Mtime = local.Size, local.Mtime; d.Stranded() { // a sharer has had only a lower bound
+				attr.Size = max(local.Size, a.Size)
+			}
 			attr.Ctime, attr.Blocks = max(local.Ctime, a.Ctime), max(local.Blocks, a.Blocks)
 			sets, kill := d.Local()
 			if kill {

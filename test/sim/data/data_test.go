@@ -32,7 +32,7 @@ var worlds = []struct {
 	{"disasters", 60, RunWithDisasters, []uint64{62, 76, 110, 456, 1123}},
 	{"snapshots", 36, RunWithSnaps, nil},
 	{"sharing", 15, RunWithSharing, nil},
-	{"parallel", 48, RunInParallel, []uint64{4103, 4797}},
+	{"parallel", 48, RunInParallel, []uint64{4103, 4797, 7933}},
 	{"warm", 48, RunWarm, nil},
 }
 
