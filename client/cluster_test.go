@@ -20,7 +20,6 @@ import (
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig/servers"
-	"github.com/varvefs/varve/test/tmpfs"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -32,7 +31,7 @@ var (
 func TestMain(m *testing.M) {
 	servers.RunRole()
 	patientDials = !latency.Enforced()
-	os.Exit(tmpfs.Run(m))
+	os.Exit(m.Run())
 }
 
 func testLog(who string) *slog.Logger {

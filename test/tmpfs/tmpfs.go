@@ -1,5 +1,5 @@
 // Package tmpfs keeps the temporary files of a package's tests in memory. It is for tests that kill processes but cut no
-// power: their syncs prove nothing, and on a busy disk they take so long that leases and dials time out. Only TestMain
+// power: their syncs prove nothing, and on a busy disk they take so long that leases run out. Only TestMain
 // calls it; it has no state.
 package tmpfs
 
