@@ -135,7 +135,7 @@ func TestRebuiltPartIsFound(t *testing.T) {
 // TestCutOffRowsAreNotRead: a credential's tokens reach no row of a stripe that a truncation has cut off, and enough
 // to compute all that is left.
 func TestCutOffRowsAreNotRead(t *testing.T) {
-	const cut, rows = 6*stripe.Unit + 5000, 3
+	const cut, rows = 18*stripe.Unit + 5000, 7 // less than a MiB the master would turn into copies at once
 	c := startCluster(t, 5, false)
 	file, holder := c.credentialFor("a"), c.connect(nil)
 	f, data := stripedFile(t, holder, "ec(3,2)")
