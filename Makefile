@@ -211,14 +211,14 @@ linear: needs
 	$(FULL) VARVE_LINEAR=$(LINEAR) $(GOTEST) -count=1 -timeout 0 -v -run '^(TestLinearizable|TestLinearizableWriters|TestTailBesideStat)$$' ./test/system
 
 # Kills the leader beside SESSIONS sessions of the real client, each of which has listed FILES files, and has 100 open and
-# 10 locked. With the defaults it needs 10 GB, and minutes to warm them.
+# 10 locked. With the defaults it needs 16 GB and ten minutes. ARGS=--help lists further options.
 SESSIONS ?= 1000
 FILES ?= 60000
 .PHONY: bench-failover
 bench-failover: build needs
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/takeover ./perf/takeover
 	rm -f bin/failover.jsonl
-	bin/takeover --what $(or $(WHAT),kill) --sessions $(SESSIONS) --files $(FILES) --key --rounds 5 --rest 1m --calm 10s --out bin/failover.jsonl
+	bin/takeover --what $(or $(WHAT),kill) --sessions $(SESSIONS) --files $(FILES) --key --rounds 3 --rest 1m --calm 10s $(ARGS) --out bin/failover.jsonl
 	bin/takeover --table bin/failover.jsonl
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
