@@ -247,7 +247,8 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	}
 }
 
-// writePart writes all of p, or under a shared W what lies in its first chunk.
+// writePart writes all of p, or under a shared W what lies in its first chunk. Mapped bytes behind the end of the file
+// count as written.
 func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFlags) (int, error) {
 	n := f.n
 	off, size, room, err := f.enterToWrite(ctx, off, len(p), flags)

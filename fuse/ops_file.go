@@ -176,6 +176,10 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		switch refused := written < in.Size; {
 		case mapped && refused: // the kernel keeps the pages until it has the answer, and then takes them for clean
 			f.notify.Drop(h.open, io.Rounded(cache.PageSize))
+		case mapped && io.End%cache.PageSize != 0: // it has cleared the page behind its own size
+			if size, _ := h.file.KnownSize(); io.End < size {
+				f.notify.Drop(h.open, cache.Span{Off: io.End, End: io.End + 1}.Rounded(cache.PageSize))
+			}
 		case refused:
 			f.calls.Yield(in.Unique)
 			f.notify.DropRefused(io, data, written)
@@ -394,9 +398,9 @@ func (f *fileSystem) reached(request uint64, o *cache.Inode, off int64) {
 
 // followReads keeps a change from overtaking the READ by which the kernel learns that the file has become shorter.
 func (f *fileSystem) followReads(ctx *transport.Request, h *handle) {
-	if size, _ := h.file.KnownSize(); h.open.MayBeLongerThan(size) && h.open.PageCached() {
+	if size, _ := h.file.KnownSize(); h.open.MayBeShortened(size) && h.open.PageCached() {
 		f.calls.AwaitBegun(ctx.Unique)
-		h.open.AwaitReads(ctx)
+		h.open.AwaitShortReads(ctx, size)
 	}
 }
 

@@ -60,7 +60,9 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	if flags&unix.O_TRUNC != 0 {
 		f.wroteBesideTrash(ctx, f.inodes.Get(ino))
 	} else if f.store.Mount.MapsAll && flags&unix.O_ACCMODE != unix.O_RDONLY { // the kernel has not asked for attributes
-		f.raiseSize(ctx, ino)
+		q := f.inodes.Question(ino)
+		size, shared := file.KnownSize()
+		f.notify.RaiseOnly(ctx, q, size, !shared && !file.BesideWriter())
 	}
 	return gofuse.OK
 }

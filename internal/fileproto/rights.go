@@ -119,8 +119,8 @@ func (f *Inode) learn(a *inode.Attr) {
 	*f.known, *attr = true, *a
 	if d := f.data; d != nil {
 		if shown && f.caps.Shared() || !d.Learn(a.Size, a.Mtime, shown) {
-			if attr.Size, attr.Mtime = local.Size, local.Mtime; d.Stranded() { // a sharer has had only a lower bound
-				attr.Size = max(local.Size, a.Size)
+			if attr.Size, attr.Mtime = local.Size, local.Mtime; d.Stranded() && !f.caps.Shared() {
+				attr.Size = max(local.Size, a.Size) // a former sharer has had only a lower bound
 			}
 			attr.Ctime, attr.Blocks = max(local.Ctime, a.Ctime), max(local.Blocks, a.Blocks)
 			sets, kill := d.Local()

@@ -205,12 +205,18 @@ func testStoreBesideAppend(t *testing.T, p pair) {
 		"fstat":     func(f *os.File) error { _, err := f.Stat(); return err },
 		"fallocate": func(f *os.File) error { return unix.Fallocate(int(f.Fd()), 0, 8192, 1) },
 	} {
-		a, b := openBoth(t, p, how)
-		putAt(t, a, 0, 100)
-		m := mapFirst(t, a, 4096)
-		putAt(t, b, 100, 1000)
-		m[0] = 'y'
-		must(t, errors.Join(resize(a), a.Sync()))
-		want(t, "the bytes after "+how, string(readOnce(t, b, 0, 1100)) == "y"+strings.Repeat("x", 1099), true)
+		for _, name := range []string{how, "fsync and " + how} {
+			a, b := openBoth(t, p, name)
+			putAt(t, a, 0, 100)
+			m := mapFirst(t, a, 4096)
+			putAt(t, b, 100, 1000)
+			if m[0] = 'y'; name != how {
+				must(t, a.Sync())
+			}
+			must(t, resize(a))
+			m[1] = 'y'
+			must(t, a.Sync())
+			want(t, "the bytes after "+name, string(readOnce(t, b, 0, 1100)) == "yy"+strings.Repeat("x", 1098), true)
+		}
 	}
 }

@@ -10,12 +10,15 @@ package cache
 // The kernel also clears the rest of a page when it takes a new size from an answer, a larger one too. A READ may have
 // brought later bytes by then. So that page is dropped before the next larger size. And the answer waits for the READs
 // at the end: the kernel would wait for their page, and clear it after that drop.
+//
+// A page that was changed through a mapping would be written with those zeros. So the size is raised before a SETATTR,
+// and the page is dropped when the kernel has written it up to its own size.
 
 // lastPage is the highest page that was read. Guarded by Inode.mu.
 type lastPage struct {
 	doubted bool  // the file may have been changed elsewhere since it was opened
 	end     int64 // of the page
-	written int64 // where the highest write since then has ended
+	written int64 // the end of the highest write since the other mount's turn
 	cached  bool  // it was read since it was last dropped for this reason
 }
 

@@ -17,7 +17,7 @@ import (
 // them earlier: a READ keeps the right to read until it is in Inode.pages.
 //
 // Nor does the kernel believe a READ that a write or a notification has overtaken. So while the kernel's size may be too
-// large, a write waits for the read-ahead. And the mount keeps no pages under a shared W, since its own read ends that.
+// large, a write waits for the READs at the end. And the mount keeps no pages under a shared W, since its own read ends that.
 
 // Refuse says whether a READ from behind the end surely reads ahead. One that a program waits for has a single page, or a
 // folio that was left unfilled. But a single page is refused, too, if the READ of an unfilled one before it is yet to come.
@@ -30,10 +30,18 @@ func (io *PageIO) Refuse() bool {
 		(io.End-io.Off > PageSize || slices.ContainsFunc(unfilled, func(f fill) bool { return f.Off < io.Off }))
 }
 
-// AwaitReads returns when the kernel has the answers to the READs in work. They may wait for a mount that waits for us.
-func (o *Inode) AwaitReads(ctx context.Context) {
+// MayBeShortened says whether another mount may have made the file as short as this, unknown to the kernel.
+func (o *Inode) MayBeShortened(size int64) bool {
 	o.mu.Lock()
-	reads := slices.Clone(o.pages.reads)
+	defer o.mu.Unlock()
+	return o.pages.last.doubted && o.size.likely > size
+}
+
+// AwaitShortReads returns when the kernel has the answers to the READs that reach behind size. They may wait for a mount
+// that waits for us.
+func (o *Inode) AwaitShortReads(ctx context.Context, size int64) {
+	o.mu.Lock()
+	reads := slices.DeleteFunc(slices.Clone(o.pages.reads), func(r *PageIO) bool { return r.End <= size })
 	o.mu.Unlock()
 	if len(reads) > 0 {
 		caller.Waits(ctx)

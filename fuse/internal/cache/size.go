@@ -85,7 +85,7 @@ func (o *Inode) shortens(size int64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	before := o.size.likely
-	o.size.likely = size
+	o.size.likely, o.pages.last.written = size, min(o.pages.last.written, size)
 	return size < before
 }
 
