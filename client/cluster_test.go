@@ -70,8 +70,14 @@ func newCluster(t testing.TB, n int, killable bool) *cluster {
 // configured as usual.
 func newTuned(t testing.TB, n int, killable bool, tune func(*chunkd.Config)) *cluster {
 	t.Helper()
+	return newLeased(t, n, killable, tune, 4*time.Second)
+}
+
+// newLeased is newTuned with the lease of the sessions given.
+func newLeased(t testing.TB, n int, killable bool, tune func(*chunkd.Config), lease time.Duration) *cluster {
+	t.Helper()
 	c := &cluster{servers.Start(t, servers.Options{
-		Servers: n, Goal: 2, Limit: 1 << 30, Backend: "posix", SessionLease: 4 * time.Second, SessionKeep: 10 * time.Minute,
+		Servers: n, Goal: 2, Limit: 1 << 30, Backend: "posix", SessionLease: lease, SessionKeep: 10 * time.Minute,
 		LocalMaster: true, LocalServers: !killable, Tune: tune,
 	}), t}
 	c.awaitRegistered()

@@ -272,11 +272,16 @@ func TestSuccessorOfLargeCache(t *testing.T) {
 }
 
 // eachLeader runs a test with the master that knew the dead process, and with a new one.
+// The lease outlasts the slowest successor: what a session loses when it expires is another matter.
 func eachLeader(t *testing.T, test func(t *testing.T, c *cluster, meanwhile func())) {
 	t.Parallel()
-	t.Run("same leader", func(t *testing.T) { test(t, startCluster(t, 2, false), func() {}) })
+	start := func(t *testing.T) *cluster {
+		t.Parallel()
+		return newLeased(t, 2, false, nil, time.Minute)
+	}
+	t.Run("same leader", func(t *testing.T) { test(t, start(t), func() {}) })
 	t.Run("new leader", func(t *testing.T) {
-		c := startCluster(t, 2, false)
+		c := start(t)
 		test(t, c, func() { c.StopMaster(); c.StartMaster() })
 	})
 }

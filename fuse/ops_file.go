@@ -325,7 +325,8 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	to.open.Bypass(most)
 	defer to.open.Bypass(-most)
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), most)
-	if f.followReads(ctx, to); n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
+	f.followReads(ctx, to)
+	if n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
 		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
 	}
 	f.wrote(in.Unique, to, int64(in.OffOut), n)
