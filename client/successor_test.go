@@ -260,7 +260,7 @@ func TestSuccessorWithoutIntentLog(t *testing.T) {
 }
 
 func TestSuccessorOfLargeCache(t *testing.T) {
-	l := startCluster(t, 1, false).lineage(t, nil)
+	l := startLasting(t, 1).lineage(t, nil)
 	const first, last = 1 << 30, 1<<30 + maxHeld + 1000
 	for ino := inode.Ino(first); ino <= last; ino++ {
 		l.state.Inodes.Add(saved.Inode{Ino: ino, Until: math.MaxInt64, Rights: uint8(inode.R)})
@@ -271,17 +271,18 @@ func TestSuccessorOfLargeCache(t *testing.T) {
 	eventually(t, "the kernel forgets what is not claimed", func() bool { return l.heard.has("<inode %d>", last) })
 }
 
+// startLasting is startCluster with a lease that outlasts the slowest successor.
+func startLasting(t *testing.T, n int) *cluster {
+	t.Parallel()
+	return newLeased(t, n, false, nil, time.Minute)
+}
+
 // eachLeader runs a test with the master that knew the dead process, and with a new one.
-// The lease outlasts the slowest successor: what a session loses when it expires is another matter.
 func eachLeader(t *testing.T, test func(t *testing.T, c *cluster, meanwhile func())) {
 	t.Parallel()
-	start := func(t *testing.T) *cluster {
-		t.Parallel()
-		return newLeased(t, 2, false, nil, time.Minute)
-	}
-	t.Run("same leader", func(t *testing.T) { test(t, start(t), func() {}) })
+	t.Run("same leader", func(t *testing.T) { test(t, startLasting(t, 2), func() {}) })
 	t.Run("new leader", func(t *testing.T) {
-		c := start(t)
+		c := startLasting(t, 2)
 		test(t, c, func() { c.StopMaster(); c.StartMaster() })
 	})
 }
@@ -440,7 +441,7 @@ func TestSuccessorOfEndedSession(t *testing.T) {
 
 // Whenever a writer dies, its successor has all that was synced, and either all that was written or an error.
 func TestSuccessorAtAnyMoment(t *testing.T) {
-	l := startCluster(t, 2, false).lineage(t, func(cfg *Config) { cfg.MaxDirty = 0 })
+	l := startLasting(t, 2).lineage(t, func(cfg *Config) { cfg.MaxDirty = 0 })
 	for seed := range seeds.Of(t, 2) {
 		r, name := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint(seed)
 		f, size := create(t, l.Client, name), 0
