@@ -155,6 +155,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	ctx, w := f.context(cancel, &in.InHeader), f.writeFlags(h, in)
 	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
 	if mapped && f.notify.Postpone(f.ctx, h.open, h, data, int64(in.Offset)) {
+		f.dropCleared(h, int64(in.Offset)+int64(in.Size))
 		f.carried(&in.InHeader, 0, int(in.Size))
 		return in.Size, gofuse.OK
 	}
@@ -176,10 +177,8 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		switch refused := written < in.Size; {
 		case mapped && refused: // the kernel keeps the pages until it has the answer, and then takes them for clean
 			f.notify.Drop(h.open, io.Rounded(cache.PageSize))
-		case mapped && io.End%cache.PageSize != 0: // it has cleared the page behind its own size
-			if size, _ := h.file.KnownSize(); io.End < size {
-				f.notify.Drop(h.open, cache.Span{Off: io.End, End: io.End + 1}.Rounded(cache.PageSize))
-			}
+		case mapped:
+			f.dropCleared(h, io.End)
 		case refused:
 			f.calls.Yield(in.Unique)
 			f.notify.DropRefused(io, data, written)
@@ -394,6 +393,16 @@ func (f *fileSystem) reached(request uint64, o *cache.Inode, off int64) {
 	if s, may := o.Cleared(off); may {
 		f.calls.Yield(request)
 		f.notify.Pages(o, s)
+	}
+}
+
+// dropCleared drops the page in which a write-back has ended before the file does: the kernel has cleared its rest.
+func (f *fileSystem) dropCleared(h *handle, end int64) {
+	if end%cache.PageSize == 0 {
+		return
+	}
+	if size, _ := h.file.KnownSize(); end < size {
+		f.notify.DropCleared(h.open, end)
 	}
 }
 

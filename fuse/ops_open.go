@@ -61,8 +61,11 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		f.wroteBesideTrash(ctx, f.inodes.Get(ino))
 	} else if f.store.Mount.MapsAll && flags&unix.O_ACCMODE != unix.O_RDONLY { // the kernel has not asked for attributes
 		q := f.inodes.Question(ino)
-		size, shared := file.KnownSize()
-		f.notify.RaiseOnly(ctx, q, size, !shared && !file.BesideWriter())
+		if size, shared := file.KnownSize(); shared { // it may be longer
+			f.raiseSize(ctx, ino)
+		} else {
+			f.notify.RaiseOnly(ctx, q, size, !file.BesideWriter())
+		}
 	}
 	return gofuse.OK
 }

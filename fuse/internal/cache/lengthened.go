@@ -1,5 +1,7 @@
 package cache
 
+import "time"
+
 // When another mount has made a file longer, the kernel goes on with the size that it had until a program reads behind
 // it. Meanwhile it may read the page in which that size ends, and gets all of its bytes. If a program then writes further
 // behind, newer kernels take what lies between for a hole, and clear that part of the page.
@@ -109,4 +111,25 @@ func (o *Inode) Cleared(off int64) (s Span, may bool) {
 	}
 	l.cached = false
 	return Span{l.end - PageSize, l.end}, true
+}
+
+// DropCleared starts to drop the page that the kernel has cleared from end on.
+func (n *Invalidator) DropCleared(o *Inode, end int64) {
+	dropped := n.Drop(o, Span{end, end + 1}.Rounded(PageSize))
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.pages.cleared = dropped.Done
+}
+
+// awaitCleared returns when that page is gone: a larger size would let the kernel write its zeros.
+func (o *Inode) awaitCleared() {
+	o.mu.Lock()
+	dropped := o.pages.cleared
+	o.mu.Unlock()
+	if dropped != nil {
+		select {
+		case <-dropped:
+		case <-time.After(Patience): // the page may be held by a call that waits for this one
+		}
+	}
 }

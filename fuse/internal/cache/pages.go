@@ -75,6 +75,8 @@ type pages struct {
 	unfilled []fill // failed READs, WRITEs and raises whose pages may still be there
 	emptied  bool   // by DropReadable
 	last     lastPage
+
+	cleared <-chan struct{} // closed when the page of the last DropCleared is gone
 }
 
 // fill is an answered READ.

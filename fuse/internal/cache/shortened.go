@@ -34,7 +34,7 @@ func (io *PageIO) Refuse() bool {
 func (o *Inode) MayBeShortened(size int64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.pages.last.doubted && o.size.likely > size
+	return o.size.likely == unknownSize || o.pages.last.doubted && o.size.likely > size
 }
 
 // AwaitShortReads returns when the kernel has the answers to the READs that reach behind size. They may wait for a mount

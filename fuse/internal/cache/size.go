@@ -161,6 +161,7 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 		return true
 	}
 	caller.Waits(ctx)
+	o.awaitCleared()
 	if doubted && size >= q.likely {
 		n.dropLastPage(ctx, o)
 	}
