@@ -40,7 +40,7 @@ func (c *Client) ForgetDisk(ctx context.Context, name string, force bool) (*wire
 		return nil, err
 	}
 	args := wire.ForgetDiskArgs{Server: d.Server, Disk: d.ID, Force: force}
-	return ask[wire.ForgetDiskReply](ctx, c.put, wire.AskForgetDisk, args)
+	return await[wire.ForgetDiskReply](ctx, c.put, wire.AskForgetDisk, args, reportPatience)
 }
 
 func isAway(d Disk) bool { return d.State == wire.DiskMissing || d.State == "failed" }

@@ -27,7 +27,7 @@ func (c *Client) DiskToDrain(ctx context.Context, name string) (wire.DrainArgs, 
 // Drain begins to move all copies off a disk or a chunkserver, or cancels that. It returns when the changelog has the
 // order; Drains shows how far it is.
 func (c *Client) Drain(ctx context.Context, args wire.DrainArgs) (*wire.DrainStatus, error) {
-	d, err := ask[wire.DrainStatus](ctx, c.put, wire.AskDrain, args)
+	d, err := await[wire.DrainStatus](ctx, c.put, wire.AskDrain, args, reportPatience)
 	return d, explainUnknown(err, wire.AskDrain)
 }
 
@@ -47,7 +47,7 @@ func (c *Client) DiskFiles(ctx context.Context, name string, only bool) iter.Seq
 		d, err := c.DiskToDrain(ctx, name)
 		for args := (wire.DiskFilesArgs{Server: d.Server, Disk: d.Disk, Only: only}); err == nil; {
 			var r *wire.DiskFileList
-			if r, err = ask[wire.DiskFileList](ctx, c.put, wire.AskDiskFiles, args); err != nil {
+			if r, err = await[wire.DiskFileList](ctx, c.put, wire.AskDiskFiles, args, reportPatience); err != nil {
 				break
 			}
 			if args.From = r.Next; !yield(r.Chunks, nil) || r.Next == 0 {

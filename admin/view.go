@@ -86,5 +86,5 @@ func (c *Client) Operations(ctx context.Context) (*wire.OperationList, error) {
 
 // Unknown counts the chunks that no file has since a recovery, or has them deleted.
 func (c *Client) Unknown(ctx context.Context, args wire.UnknownArgs) (*wire.UnknownReply, error) {
-	return ask[wire.UnknownReply](ctx, c.put, wire.AskUnknown, args)
+	return await[wire.UnknownReply](ctx, c.put, wire.AskUnknown, args, reportPatience)
 }
