@@ -140,8 +140,9 @@ func (b *ballast) checkAll() error {
 	return nil
 }
 
-// loseDisk puts an empty disk in the place of one, if that is due, and waits until the copies are made again. The files'
-// steps pause until all chunks have two copies before: else the disk could take an only one along.
+// loseDisk puts an empty disk in the place of one, if that is due, and waits until the copies are made again. Then it
+// forgets the chunkserver that had no other disk, as 'varve status' asks. The files' steps pause until all chunks have
+// two copies before: else the disk could take an only one along.
 func (a *arena) loseDisk(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand) error {
 	if a.ballast == nil || time.Now().Before(a.nextLoss) {
 		return nil
@@ -173,21 +174,19 @@ func (a *arena) loseDisk(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand
 	})
 	if err == nil && ctx.Err() == nil {
 		fmt.Fprintf(a.log, "%s was lost, and repaired after %v\n", dir, time.Since(began).Round(time.Second))
+		_, err = c.Tool(nil, "server", "forget", lost)
 	}
 	a.nextLoss = time.Now().Add(lossEvery)
 	return err
 }
 
-// serves reports whether a chunkserver that is up has the disk with an ID.
+// serves reports whether the chunkserver with an ID is up.
 func serves(s *wire.Status, id string) bool {
-	return slices.ContainsFunc(s.Servers, func(v wire.ServerStatus) bool {
-		has := func(d wire.DiskStatus) bool { return d.ID == id && d.State == "ok" }
-		return v.State == "up" && slices.ContainsFunc(v.Disks, has)
-	})
+	return slices.ContainsFunc(s.Servers, func(v wire.ServerStatus) bool { return v.ID == id && v.State == "up" })
 }
 
 // replaceDisk kills the chunkserver of a directory, which 'varve up' starts again with an empty one. It returns the ID
-// of the lost disk.
+// that it had.
 func replaceDisk(c *testbed.Cluster, dir string) (id string, err error) {
 	s, err := c.Status(nil)
 	if err != nil {
@@ -196,7 +195,7 @@ func replaceDisk(c *testbed.Cluster, dir string) (id string, err error) {
 	for _, server := range s.Servers {
 		for _, d := range server.Disks {
 			if server.State == "up" && d.Path == dir && d.State == "ok" {
-				id = d.ID
+				id = server.ID
 			}
 		}
 	}
