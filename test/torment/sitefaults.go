@@ -88,9 +88,8 @@ func (s *site) loseDisk(n int) (string, error) {
 		}
 	}
 	err := s.await("all disks serve, and no copy is missing", serving(2*len(siteDisks)))
-	names, _ := filepath.Glob(filepath.Join(host.Root(), dir, "*"))
-	for i := 0; i < len(names) && err == nil; i++ {
-		err = os.RemoveAll(names[i])
+	if err == nil {
+		err = empty(filepath.Join(host.Root(), dir))
 	}
 	if err == nil {
 		err = s.await("the copies of the disk are replaced", serving(2*len(siteDisks)-1))
@@ -98,8 +97,23 @@ func (s *site) loseDisk(n int) (string, error) {
 	if err == nil {
 		err = s.varve(plan.Operator, []string{"disk", "forget", fmt.Sprintf("%s:9422%s", host.Addr, dir)})
 	}
+	if err == nil { // the store may have made a file before it noticed the loss
+		err = empty(filepath.Join(host.Root(), dir))
+	}
 	if err == nil {
 		err = os.WriteFile(filepath.Join(host.Root(), dir, "new-disk"), nil, 0o644)
 	}
+	if err == nil {
+		err = s.await("the new disk serves", serving(2*len(siteDisks)))
+	}
 	return what, err
+}
+
+// empty removes what is in a directory.
+func empty(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+	}
+	return err
 }
