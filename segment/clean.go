@@ -300,9 +300,14 @@ func (c *cleaner) chunksIn(pass []victim) []chunk.ID {
 	}
 	c.s.unlock()
 	defer c.s.mu.Lock()
-	slices.SortFunc(sharers, func(a, b chunk.ID) int { return cmp.Compare(b, a) })
+	youngestFirst := func(a, b chunk.ID) int { return cmp.Compare(b, a) }
+	slices.SortFunc(sharers, youngestFirst)
+	sharers = slices.Compact(sharers)
 	slices.Sort(ids)
-	return append(slices.Compact(sharers), slices.Compact(ids)...)
+	return append(sharers, slices.DeleteFunc(slices.Compact(ids), func(id chunk.ID) bool {
+		_, there := slices.BinarySearchFunc(sharers, id, youngestFirst)
+		return there
+	})...)
 }
 
 // moveAll moves what some chunks have in the victims, and tells whether some wait for shared bytes that others have

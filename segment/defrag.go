@@ -54,7 +54,8 @@ func (d *defragmenter) step() bool {
 	s := d.s
 	s.mu.Lock()
 	defer s.unlock()
-	if d.credit <= 0 || !d.mayGoOn() || s.freeSegments() < s.lowWater() {
+	// A move that is cut short begins again, so it needs room for all of a chunk.
+	if d.credit <= 0 || !d.mayGoOn() || s.freeSegments() < max(s.lowWater(), s.pressed()+int(chunk.Size/s.payload())+3) {
 		return false
 	}
 	var id chunk.ID
@@ -72,6 +73,7 @@ func (d *defragmenter) step() bool {
 		return false
 	}
 	delete(d.noted, id)
+	defer s.picker.progress() // like a writer, it uses up what the cleaner has freed
 	if err := d.defragment(id); err != nil && s.usable() == nil {
 		s.log.Warn("chunk is not defragmented", "disk", s.diskID, "chunk", id, "error", err)
 	}
