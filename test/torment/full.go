@@ -29,6 +29,8 @@ const (
 	ballastPause = 200 * time.Millisecond // after each file
 	firstLoss    = 20 * time.Second
 	lossEvery    = 4 * time.Minute
+	fullSlack    = 2 // per cent that snapshots and the files' steps may add
+	roomPatience = 15 * time.Minute
 )
 
 // ballast is the files that fill the disks.
@@ -38,6 +40,8 @@ type ballast struct {
 	last  uint64
 	bytes int64
 	most  int64
+
+	percent int // of the disks that most is
 
 	writing sync.Mutex // held while a file is written: no disk is lost then
 }
@@ -59,7 +63,7 @@ func (a *arena) fillDisks(c *testbed.Cluster, percent int) error {
 	if _, err := c.Tool(nil, "trashtime", "set", "0", a.beside.dir); err != nil {
 		return err
 	}
-	b := &ballast{dir: filepath.Join(a.beside.dir, "ballast")}
+	b := &ballast{dir: filepath.Join(a.beside.dir, "ballast"), percent: percent}
 	err := c.AwaitStatus(nil, time.Minute, "all disks", func(s *wire.Status) bool {
 		b.most = 0
 		for _, server := range s.Servers {
@@ -122,10 +126,31 @@ func (b *ballast) churn(ctx context.Context, rnd *rand.Rand) error {
 			}
 			b.files, b.bytes = slices.Delete(b.files, i, i+1), b.bytes-int64(n)
 		}
+		if err := b.awaitRoom(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
 		if err := b.add(); err != nil {
 			return err
 		}
 		time.Sleep(ballastPause)
+	}
+	return nil
+}
+
+// awaitRoom waits while the disks are fuller than they are to be: a snapshot keeps removed files until the next is taken.
+func (b *ballast) awaitRoom(ctx context.Context) error {
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(ballastPause) {
+		var st syscall.Statfs_t
+		if err := syscall.Statfs(b.dir, &st); err != nil {
+			return err
+		}
+		used := 100 * (st.Blocks - st.Bfree) / max(st.Blocks, 1)
+		if int(used) <= b.percent+fullSlack {
+			break
+		}
+		if time.Since(began) > roomPatience {
+			return fmt.Errorf("the disks have been %d %% full for %v: the space of removed files does not come back", used, roomPatience)
+		}
 	}
 	return nil
 }
