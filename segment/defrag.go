@@ -49,13 +49,19 @@ func (d *defragmenter) mayGoOn() bool {
 	return s.sched.idle() && s.usable() == nil && !s.short.on && s.freeSegments() > s.pressed() && s.free.atHand() > dataFloor+1
 }
 
+// hasRoom reports whether all of a chunk can be moved: a move that is cut short begins again. mu is held.
+func (d *defragmenter) hasRoom(id chunk.ID) bool {
+	s := d.s
+	r := s.index.find(id)
+	return r == nil || s.freeSegments() > s.pressed()+int(int64(r.length)/s.payload())+2
+}
+
 // step looks at one chunk that has come to rest, and tells whether there was one. mu is not held.
 func (d *defragmenter) step() bool {
 	s := d.s
 	s.mu.Lock()
 	defer s.unlock()
-	// A move that is cut short begins again, so it needs room for all of a chunk.
-	if d.credit <= 0 || !d.mayGoOn() || s.freeSegments() < max(s.lowWater(), s.pressed()+int(chunk.Size/s.payload())+3) {
+	if d.credit <= 0 || !d.mayGoOn() || s.freeSegments() < s.lowWater() {
 		return false
 	}
 	var id chunk.ID
@@ -69,7 +75,7 @@ func (d *defragmenter) step() bool {
 			break
 		}
 	}
-	if id == 0 {
+	if id == 0 || !d.hasRoom(id) {
 		return false
 	}
 	delete(d.noted, id)

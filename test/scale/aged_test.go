@@ -157,3 +157,16 @@ func TestAgedStore(t *testing.T) {
 		}
 	})
 }
+
+// TestAgedImages: on a full disk the defragmenter needs the cleaner's help for each chunk.
+func TestAgedImages(t *testing.T) {
+	age(t, new(images), engine.HDD, 3<<30, 0, func(a *ageing) {
+		a.fill(72)
+		fresh := a.readBack()
+		a.life.churn(a.user, 0, a.disk.size/6)
+		scattered := a.readBack()
+		if a.rest(); scattered > fresh/3 || a.readBack() < fresh*2/3 {
+			t.Errorf("images read at %.0f MB/s when fresh, %.0f when overwritten, %.0f after a rest", fresh, scattered, a.readBack())
+		}
+	})
+}
