@@ -99,7 +99,10 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 		f.writeMapped(ctx, ino)
 	}
 	if f.inodes.Get(ino).MayClearStores() {
-		f.raiseSize(ctx, ino)
+		q := f.inodes.Question(ino)
+		if n, err := f.client.GetAttr(ctx, ino); err == nil { // else the request fails, too
+			f.notify.RaiseOnly(ctx, q, int64(n.Attr.Size), n.AttrTTL > 0)
+		}
 	}
 	var n client.Node
 	err := f.change(ctx, in.NodeId, func() (err error) {
@@ -120,14 +123,6 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	// were invalidated while it was on its way. So it makes none valid.
 	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
-}
-
-// raiseSize makes the kernel's size of an open file no smaller than the true one.
-func (f *fileSystem) raiseSize(ctx *transport.Request, ino inode.Ino) {
-	q := f.inodes.Question(ino)
-	if n, err := f.client.GetAttr(ctx, ino); err == nil { // else the request fails, too
-		f.notify.RaiseOnly(ctx, q, int64(n.Attr.Size), n.AttrTTL > 0)
-	}
 }
 
 func (f *fileSystem) applySetAttr(ctx *transport.Request, ino inode.Ino, in *gofuse.SetAttrIn) (client.Node, error) {

@@ -173,12 +173,14 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		io := h.open.BeginWrite(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}, mapped)
 		h.open.Settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
+		refused := written < in.Size
+		if mapped && !refused {
+			f.dropCleared(h, io.End)
+		}
 		stale := io.CarriedOut()
-		switch refused := written < in.Size; {
+		switch {
 		case mapped && refused: // the kernel keeps the pages until it has the answer, and then takes them for clean
 			f.notify.Drop(h.open, io.Rounded(cache.PageSize))
-		case mapped:
-			f.dropCleared(h, io.End)
 		case refused:
 			f.calls.Yield(in.Unique)
 			f.notify.DropRefused(io, data, written)

@@ -40,6 +40,12 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		file, err = f.openFile(ctx, ino, in)
 		return err
 	})
+	// With mapall the kernel has not asked for attributes. The master is asked while the program can still be killed.
+	var raise func()
+	if err == nil && f.store.Mount.MapsAll && flags&unix.O_TRUNC == 0 && flags&unix.O_ACCMODE != unix.O_RDONLY {
+		defer f.inodes.Close(f.inodes.Open(ino, false), false)
+		raise = f.askSize(ctx, file)
+	}
 	if ctx.Killed() {
 		if err == nil {
 			file.Close()
@@ -59,15 +65,23 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	f.opened(file, &in.InHeader, flags, out)
 	if flags&unix.O_TRUNC != 0 {
 		f.wroteBesideTrash(ctx, f.inodes.Get(ino))
-	} else if f.store.Mount.MapsAll && flags&unix.O_ACCMODE != unix.O_RDONLY { // the kernel has not asked for attributes
-		q := f.inodes.Question(ino)
-		if size, shared := file.KnownSize(); shared { // it may be longer
-			f.raiseSize(ctx, ino)
-		} else {
-			f.notify.RaiseOnly(ctx, q, size, !file.BesideWriter())
-		}
+	} else if raise != nil {
+		raise()
 	}
 	return gofuse.OK
+}
+
+// askSize finds out the size of a file, and returns what makes the kernel's no smaller.
+func (f *fileSystem) askSize(ctx *transport.Request, file *client.File) (raise func()) {
+	q := f.inodes.Question(file.Ino())
+	size, shared := file.KnownSize()
+	stable := !shared && !file.BesideWriter()
+	if shared { // it may be longer
+		if n, err := f.client.GetAttr(ctx, file.Ino()); err == nil {
+			size = int64(n.Attr.Size)
+		}
+	}
+	return func() { f.notify.RaiseOnly(ctx, q, size, stable) }
 }
 
 func (f *fileSystem) openFile(ctx *transport.Request, ino inode.Ino, in *gofuse.OpenIn) (*client.File, error) {

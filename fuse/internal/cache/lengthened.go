@@ -1,6 +1,10 @@
 package cache
 
-import "time"
+import (
+	"context"
+
+	"github.com/varvefs/varve/fuse/internal/notify"
+)
 
 // When another mount has made a file longer, the kernel goes on with the size that it had until a program reads behind
 // it. Meanwhile it may read the page in which that size ends, and gets all of its bytes. If a program then writes further
@@ -113,23 +117,45 @@ func (o *Inode) Cleared(off int64) (s Span, may bool) {
 	return Span{l.end - PageSize, l.end}, true
 }
 
-// DropCleared starts to drop the page that the kernel has cleared from end on.
+// DropCleared starts to drop the page that the kernel has cleared from end on. It precedes CarriedOut of the WRITE.
 func (n *Invalidator) DropCleared(o *Inode, end int64) {
 	dropped := n.Drop(o, Span{end, end + 1}.Rounded(PageSize))
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.pages.cleared = dropped.Done
+	o.pages.cleared = dropped
 }
 
-// awaitCleared returns when that page is gone: a larger size would let the kernel write its zeros.
-func (o *Inode) awaitCleared() {
+// awaitCleared returns when the pages are gone that the kernel has cleared below size for a write-back: that size would
+// let it write their zeros. It reports whether there were any.
+func (n *Invalidator) awaitCleared(o *Inode, size int64, waits func()) bool {
+	writes, drop := o.clearing(size)
+	if len(writes) == 0 && drop.Done == nil {
+		return false
+	}
+	waits()
+	ctx, cancel := context.WithTimeout(context.Background(), Patience) // they may wait for a mount that waits for us
+	defer cancel()
+	awaitAll(ctx, writes)
+	// The page may be held by a call that waits for this one.
+	if writes, drop = o.clearing(size); drop.Done != nil && !drop.Await(Patience) || ctx.Err() != nil && len(writes) > 0 {
+		n.log.Warn("a store into a mapping may write zeros behind the former end of its file", "inode", o.ino)
+	}
+	return true
+}
+
+// clearing returns the write-backs in work that end inside a page below size, and the drop of DropCleared that is under way.
+func (o *Inode) clearing(size int64) (writes []*PageIO, drop notify.Notice) {
 	o.mu.Lock()
-	dropped := o.pages.cleared
-	o.mu.Unlock()
-	if dropped != nil {
-		select {
-		case <-dropped:
-		case <-time.After(Patience): // the page may be held by a call that waits for this one
+	defer o.mu.Unlock()
+	for _, w := range o.pages.writes {
+		if w.mapped && w.End%PageSize != 0 && w.End < size {
+			writes = append(writes, w)
 		}
 	}
+	select {
+	case <-o.pages.cleared.Done:
+		o.pages.cleared = notify.Notice{}
+	default:
+	}
+	return writes, o.pages.cleared
 }

@@ -76,7 +76,7 @@ type pages struct {
 	emptied  bool   // by DropReadable
 	last     lastPage
 
-	cleared <-chan struct{} // closed when the page of the last DropCleared is gone
+	cleared notify.Notice // of the last DropCleared; zero: none
 }
 
 // fill is an answered READ.

@@ -107,6 +107,7 @@ func (n *Invalidator) Uncover(o *Inode, a *inode.Attr, forRead bool, waits func(
 		return false
 	}
 	size := int64(a.Size)
+	dropped = n.awaitCleared(o, size, waits)
 	if lacking := o.lacking(); lacking > 0 && size > 0 {
 		waits()
 		n.Pages(o, Span{max(size-lacking, 0), size}) // the kernel sends one extending write at a time
@@ -161,7 +162,7 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 		return true
 	}
 	caller.Waits(ctx)
-	o.awaitCleared()
+	n.awaitCleared(o, size, func() {})
 	if doubted && size >= q.likely {
 		n.dropLastPage(ctx, o)
 	}
@@ -183,7 +184,7 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 	return true
 }
 
-// RaiseOnly is Raise without the drop of a page, which may have to wait for the request in work.
+// RaiseOnly is Raise without a drop of its own, which may have to wait for the request in work.
 func (n *Invalidator) RaiseOnly(ctx context.Context, q Question, size int64, stable bool) {
 	q.likely = unknownSize
 	n.Raise(ctx, q, size, stable)
