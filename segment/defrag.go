@@ -68,18 +68,17 @@ func (d *defragmenter) step() bool {
 	looks := 0
 	for o, last := range d.noted {
 		_, crowded := s.merger.crowded[o] // the merger comes first
-		if s.sched.ticks >= last+defragRest && !crowded && o != s.merger.tidying.chunk && o > id {
+		if s.sched.ticks >= last+defragRest && !crowded && o != s.merger.tidying.chunk && o > id && d.hasRoom(o) {
 			id = o
 		}
 		if looks++; looks >= surveySlice {
 			break
 		}
 	}
-	if id == 0 || !d.hasRoom(id) {
+	if id == 0 {
 		return false
 	}
 	delete(d.noted, id)
-	defer s.picker.progress() // like a writer, it uses up what the cleaner has freed
 	if err := d.defragment(id); err != nil && s.usable() == nil {
 		s.log.Warn("chunk is not defragmented", "disk", s.diskID, "chunk", id, "error", err)
 	}
@@ -109,6 +108,7 @@ func (d *defragmenter) defragment(id chunk.ID) error {
 		return nil
 	}
 	c.begin(d.scatteredOver(id), id)
+	defer s.picker.progress() // like a writer, it uses up what the cleaner has freed
 	if r := s.index.find(id); r != nil {
 		d.credit -= int64(r.length)
 	}
