@@ -165,8 +165,9 @@ func (d *disk) setCluster(name string) error {
 func (d *disk) probe() {
 	now, err := os.Stat(d.path)
 	leave := func(why error) {
-		d.gone.Store(true)
 		d.fail(why)
+		d.store.Abandon(why) // else it would make files where a new disk is to be
+		d.gone.Store(true)
 	}
 	switch {
 	case err != nil:

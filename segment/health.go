@@ -87,6 +87,13 @@ func (s *Store) Slow() (why string, slow bool) {
 	return s.health.why, s.health.slow
 }
 
+// Abandon fails the store for a reason that only its owner can see. It writes nothing more, nor when it is closed.
+func (s *Store) Abandon(why error) {
+	s.mu.Lock()
+	defer s.unlock()
+	s.fail(why)
+}
+
 // Oldest is how long the oldest operation that is under way has taken so far.
 func (s *Store) Oldest() time.Duration {
 	s.mu.Lock()
