@@ -165,9 +165,8 @@ func (d *disk) setCluster(name string) error {
 func (d *disk) probe() {
 	now, err := os.Stat(d.path)
 	leave := func(why error) {
-		d.fail(why)
-		d.store.Abandon(why) // else it would make files where a new disk is to be
 		d.gone.Store(true)
+		d.fail(why)
 	}
 	switch {
 	case err != nil:
@@ -176,7 +175,9 @@ func (d *disk) probe() {
 		leave(errors.New("something else is in the place of what was opened"))
 	case now.IsDir():
 		if _, err := os.Stat(filepath.Join(d.path, segment.SuperblockName)); errors.Is(err, fs.ErrNotExist) {
-			leave(errors.New("the files in the directory are gone"))
+			why := errors.New("the files in the directory are gone")
+			leave(why)
+			d.store.Abandon(why) // else it would make others where a new disk is to be
 		}
 	}
 }

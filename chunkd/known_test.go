@@ -185,3 +185,32 @@ func TestUnreadableDiskKeepsItsPlace(t *testing.T) {
 		t.Error("a store was made in the empty mount point")
 	}
 }
+
+// TestNewDiskInEmptiedDirectory: the store that has lost its files makes no others there, not even when it is closed.
+func TestNewDiskInEmptiedDirectory(t *testing.T) {
+	dir := t.TempDir()
+	s := start(t, newMaster(t), dir)
+	u := use(t, s)
+	for id := range chunk.ID(36) { // enough for a checkpoint at the close
+		u.write(wire.Write{Chunk: id + 1, Create: true, Sync: true}, data(1<<20, 1))
+	}
+	empty := func() {
+		t.Helper()
+		entries, err := os.ReadDir(dir)
+		for _, e := range entries {
+			if err == nil && e.Name()[0] != '.' {
+				err = os.RemoveAll(filepath.Join(dir, e.Name()))
+			}
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	empty()
+	eventually(t, "the loss is noticed", s.shelf.all()[0].gone.Load)
+	empty() // of what it has made until then
+	if err := os.WriteFile(filepath.Join(dir, newDiskName), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the new disk is taken in", func() bool { return len(s.shelf.alive()) == 1 })
+}
