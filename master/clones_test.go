@@ -62,15 +62,22 @@ type rewriter struct {
 	ino  inode.Ino
 	busy sync.Mutex // while it writes
 	size uint64
+
+	recalled atomic.Bool // since it last asked for W; the master may not have the answer yet
 }
 
 // once writes something, if it may.
 func (w *rewriter) once(servers []*fakeChunkd, text string) (wrote bool, err error) {
-	if err := w.call(&wire.Acquire{Ino: w.ino, Rights: inode.W}, &wire.AttrReply{}); err != nil {
+	w.recalled.Store(false)
+	var got wire.AttrReply
+	if err := w.call(&wire.Acquire{Ino: w.ino, Rights: inode.W}, &got); err != nil {
 		return false, err
 	}
 	w.busy.Lock()
 	defer w.busy.Unlock()
+	if got.Rights&inode.W == 0 || w.recalled.Load() {
+		return false, nil
+	}
 	var r wire.LeaseReply
 	if err := w.call(&wire.Lease{Ino: w.ino, Count: 1}, &r); status.CodeOf(err) == status.NoLease {
 		return false, nil // W has been revoked since
@@ -98,6 +105,7 @@ func TestSnapshotsWhileWritten(t *testing.T) {
 			w.before = func(wire.RecallItem) {
 				w.busy.Lock()
 				defer w.busy.Unlock()
+				w.recalled.Store(true)
 			}
 		})
 		writing.Go(func() {
