@@ -120,7 +120,7 @@ func (id *identity) unwritten() (changes uint64, files int) {
 	_, changes = c.early.progress()
 	for _, n := range c.table.all() {
 		n.mu.Lock()
-		if !n.dead && n.data != nil && n.data.Undelivered() {
+		if !n.dead && n.data != nil && (n.dirty() && n.data.Pending() || n.data.Undelivered()) {
 			files++
 		}
 		n.mu.Unlock()
