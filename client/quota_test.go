@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -140,6 +141,46 @@ func TestQuotaFarFromItsLimit(t *testing.T) {
 	wg.Wait()
 	if asked.Load() > 1 {
 		t.Errorf("16 writers have asked the master for room %d times", asked.Load())
+	}
+}
+
+// TestAppendersUnderAQuota: a writer keeps its turn while it asks a distant master for room. Else the next one takes the
+// file away, and loses it in the same way.
+func TestAppendersUnderAQuota(t *testing.T) {
+	const writers, each = 4, 5
+	cl := startCluster(t, 1, false)
+	c, distant := cl.connect(nil), startProxy(t, cl.ClientAddr)
+	limit(t, c, c.Root(), wire.QuotaOfDir, 0, map[string]uint64{"length": 1 << 30})
+	create(t, c, "log").Close()
+	var clients []*Client
+	var files []*File
+	for range writers {
+		w := cl.connect(func(cfg *Config) { cfg.Masters = []string{distant.ln.Addr().String()} })
+		clients, files = append(clients, w), append(files, open(t, w, "log"))
+	}
+	distant.rate.Store(5 << 10)
+	defer distant.rate.Store(0)
+	ctx, cancel := contextFor(time.Minute)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, f := range files {
+		wg.Go(func() {
+			defer f.Close()
+			for range each {
+				if _, err := f.WriteAt(ctx, []byte("line\n"), 0, WriteFlags{Append: true}); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+	var revoked uint64
+	for _, w := range clients {
+		revoked += w.met.recalls.Get()
+	}
+	if t.Logf("%d revocations", revoked); revoked > 3*writers*each {
+		t.Errorf("%d revocations for %d appends", revoked, writers*each)
 	}
 }
 

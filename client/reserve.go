@@ -117,20 +117,25 @@ func (f *File) enterToWrite(
 		}
 		if err == nil {
 			plenty = plenty && n.c.space.roomIn(n.attr.Class)
-			switch roomy := size == 0 || r.covers(off, size) || plenty && !n.nearlyFull(off, size); {
-			case roomy && n.pay(off, size):
+			roomy := size == 0 || r.covers(off, size) || plenty && !n.nearlyFull(off, size)
+			if roomy && n.pay(off, size) {
 				return off, size, r, nil
-			case roomy:
+			}
+			if n.proto.MayFinish() { // else writers that take turns would each lose W while they ask
+				f.split.begin(n)
+			}
+			if roomy {
 				err = n.borrow(ctx, off, size)
 				if shared && status.CodeOf(err) == status.QuotaExceeded { // each writer counts too much
 					alone, err = true, nil
 				}
-			default:
+			} else {
 				r.end()
 				r, err = n.reserve(ctx, off, size)
 			}
 		}
 		if err != nil {
+			f.split.end(n)
 			r.end()
 			n.mu.Unlock()
 			return 0, 0, r, err
