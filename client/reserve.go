@@ -86,13 +86,17 @@ func (r *reservation) end() {
 	*r = reservation{}
 }
 
+// keptMost is how often a write keeps W while it borrows: to load page maps, and to ask the master. W that comes anew has
+// no account, so writers that take turns would else each lose it again before they have written.
+const keptMost = 2
+
 // enterToWrite returns with mu held when part of the size bytes may be written at off, or at the end of the file with
 // Append: W is held, f knows of all failures unless it is Mapped, and the chunkservers have space. The part is less than
 // all only under a shared W, or where Mapped pages reach behind the end. The caller ends r when it has written.
 func (f *File) enterToWrite(
 	ctx context.Context, off int64, size int, flags WriteFlags,
 ) (at int64, part int, r reservation, err error) {
-	n, plenty := f.n, f.c.space.take(size)
+	n, plenty, kept := f.n, f.c.space.take(size), 0
 	for alone := flags.Append || flags.Mapped || size == 0; ; n.mu.Unlock() { // W may be gone, and the end of the file elsewhere
 		if err := f.awaitW(ctx, off, alone); err != nil {
 			return 0, 0, r, err
@@ -117,19 +121,19 @@ func (f *File) enterToWrite(
 		}
 		if err == nil {
 			plenty = plenty && n.c.space.roomIn(n.attr.Class)
-			roomy := size == 0 || r.covers(off, size) || plenty && !n.nearlyFull(off, size)
-			if roomy && n.pay(off, size) {
+			switch roomy := size == 0 || r.covers(off, size) || plenty && !n.nearlyFull(off, size); {
+			case roomy && n.pay(off, size):
 				return off, size, r, nil
-			}
-			if n.proto.MayFinish() { // else writers that take turns would each lose W while they ask
-				f.split.begin(n)
-			}
-			if roomy {
+			case roomy:
+				if kept < keptMost && n.file().bill.account == nil && n.proto.MayFinish() {
+					f.split.begin(n)
+					kept++
+				}
 				err = n.borrow(ctx, off, size)
 				if shared && status.CodeOf(err) == status.QuotaExceeded { // each writer counts too much
 					alone, err = true, nil
 				}
-			} else {
+			default:
 				r.end()
 				r, err = n.reserve(ctx, off, size)
 			}
