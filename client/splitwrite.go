@@ -11,10 +11,12 @@ import (
 // splitPatience is how long W is kept for the second part of a write, of which the caller cannot know that it exists.
 const splitPatience = time.Second
 
-// splitWrite keeps W from one part of a write to the next (WriteFlags.More), and while a write finds its quota: it is
-one // use of W, which a revocation waits for. Flush does not end it: a child that closes its copy of the descriptor may
-come // between the parts. Changed under node.mu. type splitWrite struct { timer atomic.Pointer[time.Timer] // ends the
-use; nil: there is none }
+// splitWrite keeps W from one part of a write to the next (WriteFlags.More), and while a write finds its quota. It is
+// one use of W, which a revocation waits for. Flush does not end it: a child that closes its copy of the descriptor may
+// come between the parts. Changed under node.mu.
+type splitWrite struct {
+	timer atomic.Pointer[time.Timer] // ends the use; nil: there is none
+}
 
 // begin begins the use. mu and W are held.
 func (s *splitWrite) begin(n *node) {
