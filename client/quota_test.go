@@ -151,7 +151,9 @@ func TestAppendersUnderAQuota(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	c, distant := cl.connect(nil), startProxy(t, cl.ClientAddr)
 	limit(t, c, c.Root(), wire.QuotaOfDir, 0, map[string]uint64{"length": 1 << 30})
-	create(t, c, "log").Close()
+	if err := create(t, c, "log").Close(); err != nil {
+		t.Fatal(err)
+	}
 	var clients []*Client
 	var files []*File
 	for range writers {
