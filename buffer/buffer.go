@@ -26,7 +26,11 @@ const (
 	maxPooled  = 16 << 20 // bytes; anything larger goes back to the heap
 )
 
-var pools [smalls + classSteps*13]sync.Pool // of *byte, the first byte of a free buffer
+// The free buffers of each class: below hugeFrom in a pool of *byte, their first bytes, and from there on in a list.
+var (
+	pools [smalls + classSteps*13]sync.Pool
+	lists [len(pools)]freeList
+)
 
 // class returns the size class that holds n bytes, n > 0, and the size of that class.
 func class(n int) (index, size int) {
@@ -53,14 +57,18 @@ func Get(n int) []byte {
 		return heap((n + Align - 1) &^ (Align - 1))[:n]
 	}
 	i, size := class(n)
-	if size >= hugeFrom {
+	var p *byte
+	if size < hugeFrom {
+		p, _ = pools[i].Get().(*byte)
+	} else {
 		given.Add(uint64(size))
+		p = lists[i].get()
 	}
-	if p, _ := pools[i].Get().(*byte); p != nil {
+	switch {
+	case p != nil:
 		return unsafe.Slice(p, size)[:n]
-	}
-	if size >= hugeFrom && !single.Load() {
-		return carve(i, size)[:n:size]
+	case size >= hugeFrom && !single.Load():
+		return carve(&lists[i], size)[:n:size]
 	}
 	return heap(size)[:n]
 }
@@ -81,7 +89,11 @@ func Put(b []byte) bool {
 		return false
 	}
 	poison(b)
-	pools[i].Put(unsafe.SliceData(b))
+	if size < hugeFrom {
+		pools[i].Put(unsafe.SliceData(b))
+	} else {
+		lists[i].put(unsafe.SliceData(b))
+	}
 	return true
 }
 

@@ -42,16 +42,16 @@ func blockFor(size int) int {
 	}
 }
 
-// carve makes a block for class i, of buffers of size bytes, and returns one; the others
-// wait in the pool. Any of them keeps the whole block from the collector.
-func carve(i, size int) []byte {
+// carve makes a block of buffers of size bytes, and returns one; the others wait in
+// the list. Any of them keeps the whole block from the collector.
+func carve(l *freeList, size int) []byte {
 	n := blockFor(size)
 	b := make([]byte, n+hugePage) // the rest is never used: the heap gives no such alignment
 	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (hugePage - 1)
 	b = b[skip : skip+n]
 	_ = unix.Madvise(b, unix.MADV_HUGEPAGE) // an old kernel, or one without: no harm
 	for off := size; off+size <= n; off += size {
-		pools[i].Put(&b[off])
+		l.put(&b[off])
 	}
 	return b[:size]
 }
