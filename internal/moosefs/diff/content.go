@@ -33,7 +33,7 @@ func has[T cmp.Ordered](sorted []T, item T) bool {
 // eachInode visits them at their first entries.
 func (d *differ) eachInode(visit func(*pair)) {
 	var p pair
-	for p.at = 0; p.at < d.new.Len() && !d.stopped; p.at++ {
+	for p.at = 0; d.goesOn(d.new, p.at); p.at++ {
 		p.new = d.new.Entry(p.at)
 		if first, _ := d.new.Find(p.new.Ino); first != p.at {
 			continue

@@ -39,6 +39,7 @@ func (NoFlaws) Stale(metadata.Ino, uint32) bool { return false }
 type Pass struct {
 	*manifest.Manifest
 	Flaws
+	Unload func() // is called now and then during a walk, which will hardly return to what it has read; may be nil
 }
 
 // Spoiled reports whether a chunk of the copy may have other bytes than its ID stands for.
@@ -82,6 +83,18 @@ func Steps(old, new Pass) iter.Seq[Step] {
 }
 
 func (d *differ) emit(s Step) { d.stopped = d.stopped || !d.yield(s) }
+
+// unloadEvery is a number of entries.
+const unloadEvery = 1 << 14
+
+// goesOn reports whether a walk is to visit an entry.
+func (d *differ) goesOn(in Pass, i manifest.Index) bool {
+	if i%unloadEvery == 0 && d.old.Unload != nil && d.new.Unload != nil {
+		d.old.Unload()
+		d.new.Unload()
+	}
+	return i < in.Len() && !d.stopped
+}
 
 // counterpart finds an inode in the other manifest.
 func counterpart(in *manifest.Manifest, e *manifest.Entry) (manifest.Index, manifest.Entry, bool) {
@@ -145,7 +158,7 @@ func (d *differ) id(e *manifest.Entry) delta.ID {
 // removals leaves out the names in directories that are gone: they go with those.
 func (d *differ) removals() {
 	w := walker{own: d.old.Manifest, other: d.new.Manifest}
-	for i := manifest.Index(1); i < d.old.Len() && !d.stopped; i++ {
+	for i := manifest.Index(1); d.goesOn(d.old, i); i++ {
 		e := d.old.Entry(i)
 		if w.enter(&e); !w.dirInBoth {
 			continue
@@ -172,7 +185,7 @@ func (d *differ) names() {
 		settings, firstDir = nil, d.new.Len()
 	}
 	w := walker{own: d.new.Manifest, other: d.old.Manifest}
-	for i := manifest.Index(0); i < d.new.Len() && !d.stopped; i++ {
+	for i := manifest.Index(0); d.goesOn(d.new, i); i++ {
 		e := d.new.Entry(i)
 		if i > 0 && w.enter(&e) && (e.Parent >= firstDir || len(settings) >= maxSettings) {
 			flush()

@@ -67,7 +67,7 @@ func TestFirstPass(t *testing.T) {
 	m := manifestOf(t, manifest.Writes{}, append(slices.Clone(before), "SNAPSHOT(4,2,h,0,0,0,[0],18):5,0,0,0,0,1"))
 	const names = "settings [0], make 1 d, make 2 f, settings [1], make 3 g, make 4 h, set 0, set 1, chunk 2.0, chunk 2.1, set 2, chunk 3.0, set 3, "
 	for f, want := range map[flaws]string{{}: "share 4.0 from 3 new true, set 4", {stale: 4}: "chunk 4.0, set 4"} {
-		if got := text(Pass{&manifest.Manifest{}, NoFlaws{}}, Pass{m, f}); got != names+want {
+		if got := text(Pass{&manifest.Manifest{}, NoFlaws{}, nil}, Pass{m, f, nil}); got != names+want {
 			t.Errorf("with %+v: %s", f, got)
 		}
 	}
@@ -101,7 +101,7 @@ func TestLaterPass(t *testing.T) {
 		"by another kind": {operations: []string{"UNLINK(2,g):4", "SYMLINK(2,g,x,0,0):4"}, want: "remove g, make 7 g, set 1, set 7"},
 	} {
 		old, new := manifestOf(t, manifest.Writes{}, before), manifestOf(t, c.writes, slices.Concat(before, c.operations))
-		if got := text(Pass{old, c.flaws}, Pass{new, NoFlaws{}}); got != c.want {
+		if got := text(Pass{old, c.flaws, nil}, Pass{new, NoFlaws{}, nil}); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestLaterPass(t *testing.T) {
 
 func TestChunkThatWasBeingWritten(t *testing.T) {
 	old, new := manifestOf(t, manifest.Writes{}, before[:len(before)-1]), manifestOf(t, manifest.Writes{}, before)
-	if got := text(Pass{old, NoFlaws{}}, Pass{new, NoFlaws{}}); got != "truncate 3 to 0, chunk 3.0, set 3" {
+	if got := text(Pass{old, NoFlaws{}, nil}, Pass{new, NoFlaws{}, nil}); got != "truncate 3 to 0, chunk 3.0, set 3" {
 		t.Error(got)
 	}
 }

@@ -135,7 +135,7 @@ func (e *ChangingError) Error() string {
 // changes returns nil if im.next equals the base.
 func (im *Import) changes(t metadata.Mounts) *ChangingError {
 	e, openers := &ChangingError{}, map[uint32]bool{}
-	old, next := diff.Pass{Manifest: im.base.Manifest, Flaws: diff.NoFlaws{}}, im.next.forDiff()
+	old, next := diff.Pass{Manifest: im.base.Manifest, Flaws: diff.NoFlaws{}, Unload: im.base.unload}, im.next.forDiff()
 	note := func(p *pass, i manifest.Index) {
 		if e.Count++; e.Count <= maxNamed {
 			e.Paths = append(e.Paths, fmt.Sprintf("%q (user %d)", p.pathOf(i), p.Entry(i).Uid))
@@ -162,20 +162,25 @@ func (im *Import) changes(t metadata.Mounts) *ChangingError {
 	if e.Count == 0 {
 		return nil
 	}
-	writers := slices.DeleteFunc(slices.Sorted(maps.Keys(t.Sessions)), func(id uint32) bool {
-		return t.Sessions[id].ReadOnly || !t.Sessions[id].Connected
-	})
-	e.HaveOpen = slices.ContainsFunc(writers, func(id uint32) bool { return openers[id] })
-	for _, id := range writers {
-		if s := t.Sessions[id]; openers[id] || !e.HaveOpen {
-			ip := netip.AddrFrom4([4]byte{byte(s.IP >> 24), byte(s.IP >> 16), byte(s.IP >> 8), byte(s.IP)})
-			e.Mounts = append(e.Mounts, fmt.Sprintf("%v %q", ip, s.MountPoint))
-		}
-	}
-	if n := len(e.Mounts); n > maxNamed {
-		e.Mounts = append(e.Mounts[:maxNamed], fmt.Sprintf("and %d more", n-maxNamed))
+	e.Mounts = writers(t, openers)
+	if e.HaveOpen = len(e.Mounts) > 0; !e.HaveOpen {
+		e.Mounts = writers(t, nil)
 	}
 	return e
+}
+
+// writers names the connected mounts that may write. among limits them, unless it is nil.
+func writers(t metadata.Mounts, among map[uint32]bool) (names []string) {
+	for _, id := range slices.Sorted(maps.Keys(t.Sessions)) {
+		if s := t.Sessions[id]; s.Connected && !s.ReadOnly && (among == nil || among[id]) {
+			ip := netip.AddrFrom4([4]byte{byte(s.IP >> 24), byte(s.IP >> 16), byte(s.IP >> 8), byte(s.IP)})
+			names = append(names, fmt.Sprintf("%v %q", ip, s.MountPoint))
+		}
+	}
+	if n := len(names); n > maxNamed {
+		names = append(names[:maxNamed], fmt.Sprintf("and %d more", n-maxNamed))
+	}
+	return names
 }
 
 // Complete does what follows the promotion, also after a Finish that was interrupted there.

@@ -1,10 +1,13 @@
 package transfer
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"maps"
 	"math"
@@ -118,9 +121,7 @@ func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manif
 
 // prepare makes im.next, in place of any other. inspect gets the tree, which is freed before the manifest is mapped.
 func (im *Import) prepare(ctx context.Context, current bool, inspect func(*metadata.Tree)) error {
-	var id delta.UUID
-	rand.Read(id[:])
-	err := im.store(ctx, id, current, inspect)
+	id, err := im.store(ctx, current, inspect)
 	debug.FreeOSMemory()
 	var next *pass
 	if err == nil {
@@ -139,27 +140,40 @@ func (im *Import) prepare(ctx context.Context, current bool, inspect func(*metad
 	return nil
 }
 
-func (im *Import) store(ctx context.Context, id delta.UUID, current bool, inspect func(*metadata.Tree)) error {
+// sourceBytes of the UUID of a pass stand for the cluster and the directory, so that the mirror itself remembers them.
+const sourceBytes = 4
+
+func newID(cluster uint64, top metadata.Ino) (id delta.UUID) {
+	binary.BigEndian.PutUint32(id[:], crc32.ChecksumIEEE(fmt.Append(nil, cluster, top)))
+	rand.Read(id[sourceBytes:])
+	return id
+}
+
+// store returns the UUID of the new pass, also with an error if there may be files of it.
+func (im *Import) store(ctx context.Context, current bool, inspect func(*metadata.Tree)) (id delta.UUID, err error) {
 	im.do("reading the metadata")
 	defer debug.SetGCPercent(debug.SetGCPercent(20)) // a tree has few pointers, so collections are cheap
 	im.base.unload()
 	tree, writes, err := im.load(ctx, current)
 	if err != nil {
-		return err
+		return id, err
 	}
 	im.prepared = time.Now()
 	top := tree.Resolve(im.Source.Path())
 	if tree.Attr(top).Kind != metadata.Dir {
-		return im.errOtherCluster(fmt.Sprintf("it has no directory %q", im.Source.Path()))
+		return id, im.errOtherCluster(fmt.Sprintf("it has no directory %q", im.Source.Path()))
 	}
-	if earlier := cmp.Or(im.next, im.base); earlier.Len() > 0 && earlier.Entry(0).Ino != top {
-		return fmt.Errorf("the earlier passes were of another directory of MooseFS than %q; check --from", im.Source.Path())
+	id = newID(tree.Cluster, top)
+	earlier := cmp.Or(cmp.Or(im.next, im.base).Snap.UUID, im.newest, id)
+	if !bytes.Equal(earlier[:sourceBytes], id[:sourceBytes]) {
+		return id, fmt.Errorf("the earlier passes were of another directory than %q of cluster %016X; check --from and --metadata",
+			im.Source.Path(), tree.Cluster)
 	}
 	inspect(tree)
 	im.do("storing the manifest")
 	asOf := time.Unix(int64(tree.Time), 0)
 	h := manifest.Header{Writes: writes, Snap: delta.Snap{UUID: id, Name: SnapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()}}
-	return im.state.create(id, func(w io.Writer) error { return manifest.Write(interruptible{ctx, w}, tree, top, h) })
+	return id, im.state.create(id, func(w io.Writer) error { return manifest.Write(interruptible{ctx, w}, tree, top, h) })
 }
 
 // interruptible is a writer that ends with its context.

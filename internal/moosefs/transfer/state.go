@@ -92,7 +92,9 @@ type pass struct {
 // noPass is the base of the first one.
 func noPass() *pass { return &pass{Manifest: &manifest.Manifest{}, flaws: &flaws{}} }
 
-func (p *pass) forDiff() diff.Pass { return diff.Pass{Manifest: p.Manifest, Flaws: p.flaws} }
+func (p *pass) forDiff() diff.Pass {
+	return diff.Pass{Manifest: p.Manifest, Flaws: p.flaws, Unload: p.unload}
+}
 
 func (p *pass) pathOf(i manifest.Index) string { return cmp.Or(strings.Join(p.Path(i), "/"), ".") }
 
@@ -109,6 +111,7 @@ func (s *state) open(id delta.UUID) (_ *pass, err error) {
 	p := &pass{flaws: &flaws{}}
 	if p.mapped, err = unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED); err == nil {
 		p.Manifest, err = manifest.Open(p.mapped)
+		p.unload()
 	}
 	if err == nil {
 		err = p.load(s.path(id, flawsSuffix))

@@ -73,6 +73,7 @@ type Result struct {
 	Read, Shared     uint64   // bytes, by this attempt
 	Again            int      // files that were moved or replaced before they had been read
 	Unreadable       []string // paths
+	Writers          []string // mounts of MooseFS that could write when the pass began; none for one that was resumed
 }
 
 // Import is a Config at work.
@@ -83,6 +84,7 @@ type Import struct {
 	base   *pass // of the mirror's newest snapshot
 	next   *pass // that has begun; may be nil
 	start  delta.Position
+	newest delta.UUID // of the mirror's newest snapshot, also if its state is lost
 
 	prepared time.Time // when the last manifest was current
 
@@ -126,6 +128,7 @@ func (im *Import) attach(ctx context.Context, t *receive.Target) error {
 	}
 	im.do("reading the state")
 	if m.Newest != nil {
+		im.newest = m.Newest.UUID
 		if base, err := im.state.open(m.Newest.UUID); err == nil {
 			im.base = base
 		} else if !im.Anew {
@@ -160,7 +163,7 @@ func (im *Import) pass(ctx context.Context, last bool) (*Result, error) {
 	if !res.Resumed {
 		var p *plan.Plan
 		if err := im.prepare(ctx, last, func(t *metadata.Tree) {
-			if last || im.base.Len() == 0 {
+			if res.Writers = writers(t.Mounts, nil); last || im.base.Len() == 0 {
 				p = plan.Make(t, im.Source.Path())
 			}
 		}); err != nil {

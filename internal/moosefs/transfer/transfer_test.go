@@ -272,6 +272,9 @@ func TestFinishRefuses(t *testing.T) {
 	m.fails(m.finish(Ending{}), `"f" (user 7), "g" (user 7)`+"\n"+`these mounts have them open: 10.0.0.1 "/mnt/work"`)
 	m.setOnRead(func() { m.do("ACCESS(1)", "AMTIME(2,99,3,3)") })
 	ok(t, m.finish(Ending{}))
+	if got := fmt.Sprint(m.last.Writers); got != `[10.0.0.1 "/mnt/work"]` {
+		t.Errorf("the idle writers are %s", got)
+	}
 	m.wantSame(true)
 }
 
@@ -316,6 +319,9 @@ func TestWrongMetadataAndLostState(t *testing.T) {
 	m.config.Metadata, m.config.State = source.Directory(m.dir), t.TempDir()
 	m.fails(m.run(bg), "--anew")
 	m.config.Anew = true
+	m.config.Metadata, m.config.Source = source.Directory(other.dir), other
+	m.fails(m.run(bg), "earlier passes were of another directory")
+	m.config.Metadata, m.config.Source = source.Directory(m.dir), m.moose
 	ok(t, m.run(bg))
 	m.wantSame(false)
 }

@@ -141,6 +141,10 @@ func (im *importing) finish() error {
 		return errors.New("MooseFS cannot read the files above; bring their chunkservers back, mend them with mfsfilerepair, " +
 			"remove them, or give --skip-unreadable")
 	}
+	if err == nil && im.last != nil && len(im.last.Writers) > 0 {
+		im.warn("these mounts can still write to MooseFS, and nothing that they write is copied any more: %s; make the exports "+
+			"read-only", strings.Join(im.last.Writers, ", "))
+	}
 	if err == nil {
 		im.say("the import is finished, and %s is writable; 'varve import verify' compares it with MooseFS", output.Printable(im.path))
 	}
