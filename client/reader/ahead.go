@@ -91,14 +91,21 @@ func (rd *Read) readAhead(from, to int64) {
 			continue
 		}
 		r.met.ahead.Inc()
-		if (s.survey == nil || s.survey.index != index) && (hdd || int64(rd.f.Size())-o > runShort) {
-			s.survey = &survey{index: index}
-			rd.surveys = append(rd.surveys, s.survey)
-		}
+		rd.surveyAt(o)
 		// What is shorter stays on the disk at which the stream is.
 		if u := rd.add(b, length); hdd && len(u.blocks) == runShort/blockSize {
 			u.survey = s.survey
 		}
+	}
+}
+
+// surveyAt plans to find the disks of the chunk at an offset, unless they are known or little is left to read. The
+// stream is locked.
+func (rd *Read) surveyAt(off int64) {
+	s, index := rd.stream, uint32(off/chunk.Size)
+	if (s.survey == nil || s.survey.index != index) && (s.hdd.Load() || int64(rd.f.Size())-off > runShort) {
+		s.survey = &survey{index: index}
+		rd.surveys = append(rd.surveys, s.survey)
 	}
 }
 

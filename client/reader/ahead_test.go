@@ -92,10 +92,11 @@ func TestRunOfDamagedReplica(t *testing.T) {
 	}
 }
 
-// TestScheduler: a disk has one run at a time, takes the oldest that it has a replica of, and a program that waits does not queue.
+// TestScheduler: a disk has one run at a time, takes the oldest that it has a replica of, and first those for which programs wait.
 func TestScheduler(t *testing.T) {
 	var started []*run
-	s := scheduler{start: func(u *run) { started = append(started, u) }, now: func() int64 { return 1 }, disks: map[diskID]*diskQueue{}}
+	now := int64(1)
+	s := scheduler{start: func(u *run) { started = append(started, u) }, now: func() int64 { return now }, disks: map[diskID]*diskQueue{}}
 	first, second := &survey{}, &survey{index: 1}
 	var runs []*run
 	for i := range 16 {
@@ -132,7 +133,16 @@ func TestScheduler(t *testing.T) {
 	finish(2, 8)
 	expect("a disk with both chunks", 2, 2)
 	s.hurry(runs[15].blocks[3])
-	expect("a program waits", 15, 2)
+	s.hurry(runs[14].blocks[0])
+	s.hurry(runs[13].blocks[0])
+	expect("programs wait for busy disks")
+	finish(2, 8)
+	expect("the first of them", 15, 2)
+	now += int64(runPatience)
+	if !s.hurry(runs[13].blocks[0]) || s.hurry(runs[13].blocks[0]) {
+		t.Error("hurry does not say whether a run is queued")
+	}
+	expect("the disks are stuck", 14, 2, 13, 3)
 	s.disks[diskID{id: 1}].overtaken.Store(1)
 	finish(1, 8)
 	expect("a disk that was too slow")
@@ -184,6 +194,30 @@ func TestManyStreams(t *testing.T) {
 			t.Fatalf("at MiB %d: %d bytes ahead, up to %d", i, ahead, to)
 		}
 	}
+}
+
+// TestTooManyStreams: with less than a run each, streams read no further ahead than the kernel leaves them room for.
+func TestTooManyStreams(t *testing.T) {
+	for awaited, want := range []int64{3, 2, 1, 0, 0} {
+		var s Stream
+		s.hdd.Store(true)
+		s.waited.Store(1 << 30)
+		s.awaited.Store(int64(awaited) * blockSize)
+		for i := range int64(8) {
+			s.see(i*blockSize, blockSize, 1<<40, 3*blockSize)
+		}
+		if ahead := max(s.upto-s.next, 0) / blockSize; ahead != want {
+			t.Errorf("%d MiB ahead while %d are awaited, want %d", ahead, awaited, want)
+		}
+	}
+}
+
+// TestFirstReadFindsTheDisks: a stream knows of hard disks before it reads ahead.
+func TestFirstReadFindsTheDisks(t *testing.T) {
+	r, f, _ := hardDisks(t)
+	s := new(Stream)
+	r.readIn(t, f, s, make([]byte, blockSize), 0)
+	eventually(t, "the medium is known", s.hdd.Load)
 }
 
 // TestBusyDiskIsWaitedFor: a stream on hard disks asks no second replica while the first server answers, but not for ever.

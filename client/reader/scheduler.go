@@ -28,7 +28,7 @@ const (
 
 // scheduler gives the runs of all streams to hard disks, one to each at a time. A disk that becomes free takes the oldest run
 // of which it has a replica. So every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and
-// runs that are not begun cost nothing when their program stops.
+// runs that are not begun cost nothing when their program stops. Only a disk that is stuck gets more, if programs wait.
 //
 // A run of a Coded chunk goes to the disks of all parts that are read, as soon as one of them has little to do.
 type scheduler struct {
@@ -37,7 +37,7 @@ type scheduler struct {
 	now   func() int64
 
 	mu      sync.Mutex
-	waiting []*run // oldest first
+	waiting []*run // the wanted ones first, and then the oldest
 	disks   map[diskID]*diskQueue
 }
 
@@ -54,7 +54,15 @@ type diskQueue struct {
 
 	// Guarded by scheduler.mu.
 	blocks int    // in flight
+	moved  int64  // monotonic time when one of them last came, or the first was asked for
 	end    runEnd // of its last run
+}
+
+func (d *diskQueue) give(blocks int, now int64) {
+	if d.blocks == 0 {
+		d.moved = now
+	}
+	d.blocks += blocks
 }
 
 // runEnd is where a disk can go on without a seek.
@@ -96,6 +104,7 @@ func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID, far int) {
 // done notes that a block has come from a disk, or will not.
 func (s *scheduler) done(d *diskQueue) {
 	s.mu.Lock()
+	d.moved = s.now()
 	if d.blocks--; d.blocks != refillAt && d.blocks != spreadAt {
 		s.mu.Unlock()
 		return
@@ -112,17 +121,22 @@ func (s *scheduler) doneSpread(u *run) {
 	}
 }
 
-// hurry starts the run that has a block for which a program waits, if that is still queued.
-func (s *scheduler) hurry(b *block) {
+// hurry lets the run that has a block for which a program waits pass those for which none does; false: it is not queued.
+// To start it at once would only move the queue to the chunkserver, where a long wait counts as a fault of the disk.
+func (s *scheduler) hurry(b *block) bool {
 	s.mu.Lock()
-	for _, u := range s.waiting {
-		if u.f == b.file && slices.Contains(u.blocks, b) {
-			u.wanted = true
-			s.dispatch()
-			return
-		}
+	i := slices.IndexFunc(s.waiting, func(u *run) bool { return u.f == b.file && slices.Contains(u.blocks, b) })
+	if i < 0 {
+		s.mu.Unlock()
+		return false
 	}
-	s.mu.Unlock()
+	if u := s.waiting[i]; !u.wanted {
+		first := slices.IndexFunc(s.waiting, func(u *run) bool { return !u.wanted })
+		copy(s.waiting[first+1:i+1], s.waiting[first:i])
+		s.waiting[first], u.wanted = u, true
+	}
+	s.dispatch()
+	return true
 }
 
 // cancel drops the queued runs of a stream, but for those of which another program wants a block.
@@ -144,17 +158,17 @@ func (s *scheduler) dispatch() {
 		if u.survey.width > 0 && !passed {
 			most = spreadAt
 		}
-		if d != nil && d.blocks > most && !u.wanted {
+		if d != nil && d.blocks > most && (!u.wanted || now-d.moved < int64(runPatience)) {
 			passed = true
 			return false
 		}
 		if width := u.survey.width; width > 0 {
 			u.spread = true
 			for _, d := range u.survey.disks {
-				d.blocks += (len(u.blocks) + width - 1) / width
+				d.give((len(u.blocks)+width-1)/width, now)
 			}
 		} else if u.disk = d; d != nil {
-			d.blocks += len(u.blocks)
+			d.give(len(u.blocks), now)
 			d.end = runEnd{u.survey.chunk, u.blocks[len(u.blocks)-1].index + 1}
 		}
 		due = append(due, u)

@@ -85,6 +85,9 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 		return true, 0, 0
 	}
 	window := min(s.window(), most)
+	if s.hdd.Load() && most < runShort { // many streams: what is read ahead would be evicted by what the kernel waits for
+		window = max(min(window, most-s.awaited.Load()), 0)
+	}
 	from, to = max(end, s.upto), end+window
 	if s.hdd.Load() && window >= runShort {
 		// The kernel reads ahead, too. The blocks that it waits for are part of the stream's memory.
@@ -139,9 +142,9 @@ func (s *Stream) restart(off int64) {
 	if s.r != nil {
 		s.r.disks.cancel(s)
 		s.r.cache.release(s.f, s)
-		s.r, s.f, s.survey = nil, nil, nil
+		s.r, s.f = nil, nil
 	}
-	s.first, s.run, s.upto, s.got = off, 0, 0, 0
+	s.first, s.run, s.upto, s.got, s.survey = off, 0, 0, 0, nil
 	s.waited.Store(0)
 	s.ahead.Store(false)
 }
