@@ -218,7 +218,7 @@ FILES ?= 60000
 bench-failover: build needs
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/takeover ./perf/takeover
 	rm -f bin/failover.jsonl
-	bin/takeover --what $(or $(WHAT),kill) --sessions $(SESSIONS) --files $(FILES) --key --rounds 3 --rest 1m --calm 10s $(ARGS) --out bin/failover.jsonl
+	bin/takeover --what $(or $(WHAT),kill) --sessions $(SESSIONS) --files $(FILES) --key --rounds 3 --rest 150s --calm 10s $(ARGS) --out bin/failover.jsonl
 	bin/takeover --table bin/failover.jsonl
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.

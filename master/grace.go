@@ -58,12 +58,16 @@ func (l *loop) presumeMissing() {
 		return
 	}
 	var ids []uint64
+	wide := 0
 	for _, s := range g.missing {
 		if ids = append(ids, s.id); l.caps.MayWriteAny(s.id) {
 			return
 		}
+		if l.caps.MayCacheAny(s.id) {
+			wide++
+		}
 	}
-	l.slog.Info("mounts are missing; only what they may hold waits for them", "mounts", len(ids))
+	l.slog.Info("mounts are missing; only what they may hold waits for them", "mounts", len(ids), "may cache anything", wide)
 	g.presumed = true
 	l.caps.Presume(ids)
 	l.endGrace()
