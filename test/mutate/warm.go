@@ -19,7 +19,7 @@ var warmMutations = []aimed{
 	{mutation{"warm-list-ignored", "a filter ends without its list", unlisted,
 		"			m.enter(w, s, ino)\n", ""}, warm},
 	{mutation{"warm-filter-after-expiry", "a mount keeps a cache that no filter has protected", "master/sessions.go",
-		"unlocked, l.caps.KeepsCached(s.id)", "unlocked, len(m.Cached) > 0"}, warm},
+		"unlocked, l.caps.KeepsCached(s.id)", "unlocked, len(m.Cached) > 0"}, missing},
 	{mutation{"warm-backlog-unseen", "a lock is granted while a claim of it is postponed", "master/locks/locks.go",
 		"	t.settleFile(k.ino)\n", ""}, [][]string{{"./master/locks", "-run", "^TestPostponed"}}},
 
@@ -41,7 +41,7 @@ var warmMutations = []aimed{
 	{mutation{"warm-return-keeps-pages", "R goes back unasked, and the kernel keeps its pages", "internal/fileproto/return.go",
 		"	m.Host.Invalidate(notified)\n", "	_ = notified\n"}, warm},
 	{mutation{"warm-return-keeps-r", "a mount goes on using the R that it has given back", "internal/fileproto/return.go",
-		"		it.Node.caps.Surrender(it.Revocation)\n", ""}, warm},
+		"		it.Node.caps.Surrender(it.Revocation)\n", ""}, [][]string{{"./client", "-run", "^TestIdleCacheGoesBack"}}},
 	{mutation{"warm-no-budget", "listings are granted R beyond the budget", "master/internal/grants/vetoes.go",
 		"want&inode.W == 0 && m.overBudget(s, ino) {", "m.overBudget(s, ino) && false {"},
 		[][]string{{"./master/internal/grants", "-run", "^TestScanStaysInBudget"}}},
