@@ -42,11 +42,13 @@ type run struct {
 	blocks []*block
 	survey *survey    // not nil: the scheduler chooses a disk, and the moment
 	disk   *diskQueue // what it has chosen; nil: none
-	wanted bool       // a program waits for it; guarded by scheduler.mu
+	latest int64      // monotonic time when it starts in any case; 0: no program waits for it. Guarded by scheduler.mu
 
 	spread bool         // the scheduler has given it to all disks of the survey, those of a stripe
 	done   atomic.Int32 // blocks of such a run that are loaded
 }
+
+func (u *run) wanted() bool { return u.latest != 0 }
 
 // start is where the run begins: the index of the chunk, and the offset in it.
 func (u *run) start() (index, off uint32) { return u.blocks[0].start() }
@@ -91,21 +93,14 @@ func (rd *Read) readAhead(from, to int64) {
 			continue
 		}
 		r.met.ahead.Inc()
-		rd.surveyAt(o)
+		if (s.survey == nil || s.survey.index != index) && (hdd || int64(rd.f.Size())-o > runShort) {
+			s.survey = &survey{index: index}
+			rd.surveys = append(rd.surveys, s.survey)
+		}
 		// What is shorter stays on the disk at which the stream is.
 		if u := rd.add(b, length); hdd && len(u.blocks) == runShort/blockSize {
 			u.survey = s.survey
 		}
-	}
-}
-
-// surveyAt plans to find the disks of the chunk at an offset, unless they are known or little is left to read. The
-// stream is locked.
-func (rd *Read) surveyAt(off int64) {
-	s, index := rd.stream, uint32(off/chunk.Size)
-	if (s.survey == nil || s.survey.index != index) && (s.hdd.Load() || int64(rd.f.Size())-off > runShort) {
-		s.survey = &survey{index: index}
-		rd.surveys = append(rd.surveys, s.survey)
 	}
 }
 

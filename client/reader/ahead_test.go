@@ -138,10 +138,8 @@ func TestScheduler(t *testing.T) {
 	expect("programs wait for busy disks")
 	finish(2, 8)
 	expect("the first of them", 15, 2)
-	now += int64(runPatience)
-	if !s.hurry(runs[13].blocks[0]) || s.hurry(runs[13].blocks[0]) {
-		t.Error("hurry does not say whether a run is queued")
-	}
+	now += int64(busyPatience)
+	s.hurry(runs[13].blocks[0])
 	expect("the disks are stuck", 14, 2, 13, 3)
 	s.disks[diskID{id: 1}].overtaken.Store(1)
 	finish(1, 8)
@@ -212,12 +210,17 @@ func TestTooManyStreams(t *testing.T) {
 	}
 }
 
-// TestFirstReadFindsTheDisks: a stream knows of hard disks before it reads ahead.
-func TestFirstReadFindsTheDisks(t *testing.T) {
-	r, f, _ := hardDisks(t)
-	s := new(Stream)
-	r.readIn(t, f, s, make([]byte, blockSize), 0)
-	eventually(t, "the medium is known", s.hdd.Load)
+// TestCodedRunsYieldToAWantedOne: a stripe's disks do not get more while a program waits for one of them.
+func TestCodedRunsYieldToAWantedOne(t *testing.T) {
+	idle, busy := &diskQueue{}, &diskQueue{blocks: refillAt + 1}
+	coded := &run{survey: &survey{done: true, width: 2, disks: []*diskQueue{idle, busy}}, blocks: []*block{{}}}
+	copied := &run{survey: &survey{done: true, disks: []*diskQueue{busy}}, blocks: []*block{{}}, latest: 2}
+	var started []*run
+	s := scheduler{start: func(u *run) { started = append(started, u) }, now: func() int64 { return 1 }}
+	s.add([]*run{copied, coded})
+	if s.done(busy); !slices.Equal(started, []*run{copied, coded}) {
+		t.Errorf("%d runs have started, or in the wrong order", len(started))
+	}
 }
 
 // TestBusyDiskIsWaitedFor: a stream on hard disks asks no second replica while the first server answers, but not for ever.

@@ -43,9 +43,6 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
 	records := s.stride.see(off, int64(len(p)), r.mostAhead(s))
 	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
-	if through && off == 0 { // a hard disk must not be taken for late with its first block
-		rd.surveyAt(off)
-	}
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
 		m := min(len(p), int(chunk.Size-in))
@@ -229,14 +226,11 @@ func (rd *Read) await(ctx context.Context, w want) error {
 		rd.r.cache.awaits(rd.stream, int64(len(w.dst)), 1)
 		defer rd.r.cache.awaits(rd.stream, int64(len(w.dst)), -1)
 		for loaded := false; !loaded; {
-			var again <-chan time.Time
-			if rd.r.disks.hurry(b) {
-				again = time.After(runPatience)
-			}
+			rd.r.disks.hurry(b)
 			select {
 			case <-b.ready:
 				loaded = true
-			case <-again:
+			case <-time.After(runPatience):
 			case <-ctx.Done():
 				return caller.Error(ctx)
 			}

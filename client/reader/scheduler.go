@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -28,7 +29,7 @@ const (
 
 // scheduler gives the runs of all streams to hard disks, one to each at a time. A disk that becomes free takes the oldest run
 // of which it has a replica. So every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and
-// runs that are not begun cost nothing when their program stops. Only a disk that is stuck gets more, if programs wait.
+// runs that are not begun cost nothing when their program stops.
 //
 // A run of a Coded chunk goes to the disks of all parts that are read, as soon as one of them has little to do.
 type scheduler struct {
@@ -54,15 +55,7 @@ type diskQueue struct {
 
 	// Guarded by scheduler.mu.
 	blocks int    // in flight
-	moved  int64  // monotonic time when one of them last came, or the first was asked for
 	end    runEnd // of its last run
-}
-
-func (d *diskQueue) give(blocks int, now int64) {
-	if d.blocks == 0 {
-		d.moved = now
-	}
-	d.blocks += blocks
 }
 
 // runEnd is where a disk can go on without a seek.
@@ -104,7 +97,6 @@ func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID, far int) {
 // done notes that a block has come from a disk, or will not.
 func (s *scheduler) done(d *diskQueue) {
 	s.mu.Lock()
-	d.moved = s.now()
 	if d.blocks--; d.blocks != refillAt && d.blocks != spreadAt {
 		s.mu.Unlock()
 		return
@@ -121,22 +113,21 @@ func (s *scheduler) doneSpread(u *run) {
 	}
 }
 
-// hurry lets the run that has a block for which a program waits pass those for which none does; false: it is not queued.
+// hurry lets the run that has a block for which a program waits pass those for which none does, if it is still queued.
 // To start it at once would only move the queue to the chunkserver, where a long wait counts as a fault of the disk.
-func (s *scheduler) hurry(b *block) bool {
+func (s *scheduler) hurry(b *block) {
 	s.mu.Lock()
 	i := slices.IndexFunc(s.waiting, func(u *run) bool { return u.f == b.file && slices.Contains(u.blocks, b) })
 	if i < 0 {
 		s.mu.Unlock()
-		return false
+		return
 	}
-	if u := s.waiting[i]; !u.wanted {
-		first := slices.IndexFunc(s.waiting, func(u *run) bool { return !u.wanted })
+	if u := s.waiting[i]; !u.wanted() {
+		first := slices.IndexFunc(s.waiting, func(u *run) bool { return !u.wanted() })
 		copy(s.waiting[first+1:i+1], s.waiting[first:i])
-		s.waiting[first], u.wanted = u, true
+		s.waiting[first], u.latest = u, s.now()+int64(busyPatience)
 	}
 	s.dispatch()
-	return true
 }
 
 // cancel drops the queued runs of a stream, but for those of which another program wants a block.
@@ -149,26 +140,24 @@ func (s *scheduler) cancel(of *Stream) {
 // dispatch starts the runs whose time has come. mu is held, and released.
 func (s *scheduler) dispatch() {
 	var due []*run
-	now, passed := s.now(), false
+	now := s.now()
+	var passed *run // the first
 	s.waiting = slices.DeleteFunc(s.waiting, func(u *run) bool {
 		if !u.survey.done {
 			return false
 		}
-		d, most := u.best(now), refillAt
-		if u.survey.width > 0 && !passed {
-			most = spreadAt
-		}
-		if d != nil && d.blocks > most && (!u.wanted || now-d.moved < int64(runPatience)) {
-			passed = true
+		d := u.best(now)
+		if d != nil && !u.mayStart(d, passed, now) {
+			passed = cmp.Or(passed, u)
 			return false
 		}
 		if width := u.survey.width; width > 0 {
 			u.spread = true
 			for _, d := range u.survey.disks {
-				d.give((len(u.blocks)+width-1)/width, now)
+				d.blocks += (len(u.blocks) + width - 1) / width
 			}
 		} else if u.disk = d; d != nil {
-			d.give(len(u.blocks), now)
+			d.blocks += len(u.blocks)
 			d.end = runEnd{u.survey.chunk, u.blocks[len(u.blocks)-1].index + 1}
 		}
 		due = append(due, u)
@@ -178,6 +167,19 @@ func (s *scheduler) dispatch() {
 	for _, u := range due {
 		s.start(u)
 	}
+}
+
+// mayStart reports whether the time of a run has come at its best disk. passed is the first run that stays queued, or nil.
+func (u *run) mayStart(d *diskQueue, passed *run, now int64) bool {
+	switch {
+	case u.survey.width == 0:
+		return d.blocks <= refillAt || u.wanted() && now >= u.latest
+	case u.wanted():
+		return true
+	case passed == nil:
+		return d.blocks <= spreadAt
+	}
+	return d.blocks <= refillAt && !passed.wanted() // it would also load the disks for which that one waits
 }
 
 // What a disk counts for beside the blocks that it has to read.

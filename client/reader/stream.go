@@ -142,9 +142,9 @@ func (s *Stream) restart(off int64) {
 	if s.r != nil {
 		s.r.disks.cancel(s)
 		s.r.cache.release(s.f, s)
-		s.r, s.f = nil, nil
+		s.r, s.f, s.survey = nil, nil, nil
 	}
-	s.first, s.run, s.upto, s.got, s.survey = off, 0, 0, 0, nil
+	s.first, s.run, s.upto, s.got = off, 0, 0, 0
 	s.waited.Store(0)
 	s.ahead.Store(false)
 }
