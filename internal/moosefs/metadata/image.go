@@ -162,8 +162,7 @@ func (r *imageReader) sessions() {
 		s := Session{IP: r.u32()}
 		r.u32()
 		s.ReadOnly = r.u8()&sessionReadOnly != 0
-		r.bytes(32) // the rules of its export
-		s.Connected = r.u32() == 0
+		r.bytes(32 + 4) // the rules of its export, and since when it is away
 		if r.bytes(2 * 4 * counters); id == 0 {
 			return
 		}

@@ -45,7 +45,7 @@ var operations = map[string]operation{
 	"RELEASE":    {func(r *replay) { r.release(r.args.u32(), Ino(r.args.u32())) }, true},
 	"SESDEL":     {func(r *replay) { r.endSession(r.args.u32()) }, true},
 	"SESADD":     {func(r *replay) { r.setSession(r.results.u32()) }, true},
-	"SESCHANGED": {func(r *replay) { r.setSession(r.args.u32()) }, true}, "SESDISCONNECTED": {(*replay).disconnect, true},
+	"SESCHANGED": {func(r *replay) { r.setSession(r.args.u32()) }, true}, "SESDISCONNECTED": {inert: true},
 	"FLOCK": {inert: true}, "POSIXLOCK": {inert: true}, "CSDBOP": {inert: true}, "CHUNKADD": {inert: true},
 	"CHUNKDEL": {inert: true}, "RENUMERATEEDGES": {inert: true},
 }
@@ -105,18 +105,10 @@ func (r *replay) setCluster() {
 
 func (r *replay) setSession(id uint32) {
 	r.args.skip(2)
-	s := Session{ReadOnly: r.args.u8()&sessionReadOnly != 0, Connected: true}
+	s := Session{ReadOnly: r.args.u8()&sessionReadOnly != 0}
 	r.args.skip(10)
 	s.IP, s.MountPoint = r.args.u32(), string(r.args.bytes())
 	r.Sessions[id] = s
-}
-
-func (r *replay) disconnect() {
-	id := r.args.u32()
-	if s, known := r.Sessions[id]; known {
-		s.Connected = false
-		r.Sessions[id] = s
-	}
 }
 
 func (r *replay) defineClass() {

@@ -86,7 +86,6 @@ type Session struct {
 	IP         uint32
 	MountPoint string
 	ReadOnly   bool
-	Connected  bool
 }
 
 // Mounts are the sessions, and their open files.

@@ -169,10 +169,11 @@ func (im *Import) changes(t metadata.Mounts) *ChangingError {
 	return e
 }
 
-// writers names the connected mounts that may write. among limits them, unless it is nil.
+// writers names the mounts that may write, also those that are away: the changelog does not show each return.
+// among limits them, unless it is nil.
 func writers(t metadata.Mounts, among map[uint32]bool) (names []string) {
 	for _, id := range slices.Sorted(maps.Keys(t.Sessions)) {
-		if s := t.Sessions[id]; s.Connected && !s.ReadOnly && (among == nil || among[id]) {
+		if s := t.Sessions[id]; !s.ReadOnly && (among == nil || among[id]) {
 			ip := netip.AddrFrom4([4]byte{byte(s.IP >> 24), byte(s.IP >> 16), byte(s.IP >> 8), byte(s.IP)})
 			names = append(names, fmt.Sprintf("%v %q", ip, s.MountPoint))
 		}

@@ -166,8 +166,8 @@ func (im *Import) store(ctx context.Context, current bool, inspect func(*metadat
 	id = newID(tree.Cluster, top)
 	earlier := cmp.Or(cmp.Or(im.next, im.base).Snap.UUID, im.newest, id)
 	if !bytes.Equal(earlier[:sourceBytes], id[:sourceBytes]) {
-		return id, fmt.Errorf("the earlier passes were of another directory than %q of cluster %016X; check --from and --metadata",
-			im.Source.Path(), tree.Cluster)
+		return id, fmt.Errorf("the earlier passes were of another directory than %q of cluster %016X; check --from and --metadata, "+
+			"or import into a new directory", im.Source.Path(), tree.Cluster)
 	}
 	inspect(tree)
 	im.do("storing the manifest")
