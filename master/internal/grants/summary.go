@@ -220,7 +220,9 @@ func (m *Manager) listFor(s *session, to *state.Summary, locks LockedFiles) (now
 func (m *Manager) MayWriteAny(id uint64) bool { return m.sessions[id].summary.anywhere&inode.W != 0 }
 
 // MayCacheAny reports whether the summary of a session allows R and D on every inode.
-func (m *Manager) MayCacheAny(id uint64) bool { return m.sessions[id].summary.anywhere&cacheRights != 0 }
+func (m *Manager) MayCacheAny(id uint64) bool {
+	return m.sessions[id].summary.anywhere&cacheRights != 0
+}
 
 // MayHaveLocked reports whether the summary of a session allows a lock on ino.
 func (m *Manager) MayHaveLocked(id uint64, ino inode.Ino) bool {
