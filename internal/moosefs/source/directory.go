@@ -73,8 +73,8 @@ func (d Directory) openImage() (newest *os.File, err error) {
 		}
 	}
 	if newest == nil {
-		return nil, fmt.Errorf("%s has none of %s; --metadata must name the DATA_PATH of MooseFS's master or metalogger",
-			d, strings.Join(imageNames, ", "))
+		return nil, fmt.Errorf("%s has none of %s; --metadata must name the DATA_PATH of MooseFS's master or metalogger. "+
+			"If that is new, restart the master and then the metalogger", d, strings.Join(imageNames, ", "))
 	}
 	return newest, nil
 }

@@ -117,7 +117,7 @@ func (im *Import) checkQuiet(ctx context.Context) error {
 
 // ChangingError says who still changes the source.
 type ChangingError struct {
-	Count    int      // of names
+	Count    int      // of changes
 	Paths    []string // some of them
 	Mounts   []string // that have one of them open; if there are none, all that may write
 	HaveOpen bool
@@ -128,7 +128,7 @@ func (e *ChangingError) Error() string {
 	if e.HaveOpen {
 		who = "these mounts have them open"
 	}
-	return fmt.Sprintf("MooseFS still changes, at %d names such as %s\n%s: %s\nstop their programs or make the exports "+
+	return fmt.Sprintf("MooseFS still changes, in %d places such as %s\n%s: %s\nstop their programs or make the exports "+
 		"read-only, and run the command again", e.Count, strings.Join(e.Paths, ", "), who, strings.Join(e.Mounts, ", "))
 }
 
@@ -137,8 +137,10 @@ func (im *Import) changes(t metadata.Mounts) *ChangingError {
 	e, openers := &ChangingError{}, map[uint32]bool{}
 	old, next := diff.Pass{Manifest: im.base.Manifest, Flaws: diff.NoFlaws{}, Unload: im.base.unload}, im.next.forDiff()
 	note := func(p *pass, i manifest.Index) {
-		if e.Count++; e.Count <= maxNamed {
-			e.Paths = append(e.Paths, fmt.Sprintf("%q (user %d)", p.pathOf(i), p.Entry(i).Uid))
+		if e.Count++; len(e.Paths) < maxNamed {
+			if text := fmt.Sprintf("%q (user %d)", p.pathOf(i), p.Entry(i).Uid); !slices.Contains(e.Paths, text) {
+				e.Paths = append(e.Paths, text)
+			}
 		}
 		for _, id := range t.OpenBy(p.Entry(i).Ino) {
 			openers[id] = openers[id] || p.Entry(i).Kind == metadata.File

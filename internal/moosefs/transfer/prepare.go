@@ -98,11 +98,11 @@ func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manif
 		}
 		err = log.Await(ctx, live, patience)
 	}
-	if err == nil && tree.Version > live {
+	overtaken := err == nil && tree.Version > live
+	if overtaken {
 		live, err = im.Source.Version(ctx)
-		current = false
 	}
-	switch {
+	switch im.behind = err == nil && tree.Version < live && !overtaken; {
 	case err != nil:
 	case tree.Version > live:
 		err = im.errOtherCluster(fmt.Sprintf("it has version %d, and the mount's master only %d", tree.Version, live))
@@ -111,7 +111,7 @@ func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manif
 			"back, remove %s and copy everything again with --anew", im.State)
 	case tree.Version < im.base.until:
 		err = im.errBehind(tree.Version, im.base.until, "what the last pass has read")
-	case tree.Version < live && current:
+	case im.behind && current:
 		err = im.errBehind(tree.Version, live, "the master")
 	case !first:
 		return tree, w.writes(tree), nil

@@ -67,6 +67,7 @@ type Result struct {
 	Time    time.Time // as of which the copy is
 	Resumed bool
 	Gap     bool // see manifest.Writes
+	Behind  bool // the master had changes that the metadata lacks
 	Took    time.Duration
 
 	Changed, Removed uint64   // inodes and names, also by earlier attempts
@@ -87,6 +88,7 @@ type Import struct {
 	newest delta.UUID // of the mirror's newest snapshot, also if its state is lost
 
 	prepared time.Time // when the last manifest was current
+	behind   bool      // or it never was
 
 	doing             atomic.Pointer[string]
 	done, total, rate atomic.Uint64
@@ -188,7 +190,7 @@ func (im *Import) pass(ctx context.Context, last bool) (*Result, error) {
 	im.base.close()
 	im.base, im.next = im.next, nil
 	im.base.sumUp(res)
-	res.Time, res.Gap = time.Unix(int64(im.base.Time), 0), im.base.Writes.Gap
+	res.Time, res.Gap, res.Behind = time.Unix(int64(im.base.Time), 0), im.base.Writes.Gap, im.behind
 	im.do("removing the previous pass")
 	if err := errors.Join(im.state.keepOnly(im.base.Snap.UUID), im.dropSnaps(ctx, im.base.Snap.UUID)); err != nil {
 		return nil, err

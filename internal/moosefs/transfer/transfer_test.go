@@ -310,7 +310,12 @@ func TestWrongMetadataAndLostState(t *testing.T) {
 	stale := t.TempDir()
 	ok(t, os.CopyFS(stale, os.DirFS(m.dir)))
 	m.do("ACCESS(1)")
-	ok(t, m.run(bg))
+	for _, dir := range []string{stale, m.dir} {
+		m.config.Metadata = source.Directory(dir)
+		if ok(t, m.run(bg)); m.last.Behind != (dir == stale) {
+			t.Errorf("behind: %v", m.last.Behind)
+		}
+	}
 	m.config.Metadata = source.Directory(other.dir)
 	m.fails(m.run(bg), "is of cluster 0000000000000002")
 	m.config.Metadata = source.Directory(stale)

@@ -142,8 +142,8 @@ func (im *importing) finish() error {
 			"remove them, or give --skip-unreadable")
 	}
 	if err == nil && im.last != nil && len(im.last.Writers) > 0 {
-		im.warn("these mounts can still write to MooseFS, and nothing that they write is copied any more: %s; make the exports "+
-			"read-only", strings.Join(im.last.Writers, ", "))
+		im.warn("these mounts could write to MooseFS a moment ago, and nothing that they write is copied any more: %s; "+
+			"check with 'mfscli -SMS' that all active ones are read-only", strings.Join(im.last.Writers, ", "))
 	}
 	if err == nil {
 		im.say("the import is finished, and %s is writable; 'varve import verify' compares it with MooseFS", output.Printable(im.path))
@@ -281,6 +281,9 @@ func (im *importing) passed(r *transfer.Result) {
 	if r.Gap {
 		im.warn("the changelogs did not reach back to the last pass, so each file with a new ctime was copied whole; raise " +
 			"BACK_LOGS in mfsmaster.cfg")
+	}
+	if r.Behind {
+		im.warn("%s lacks the newest changes of MooseFS; check that its metalogger runs", output.Printable(im.metadata))
 	}
 	for _, path := range r.Unreadable {
 		im.warn("%s cannot be read in MooseFS", output.Printable(path))
