@@ -97,7 +97,7 @@ if [ -n "$FILES" ]; then
   [ "$(wc -l <copied)" = "$CHANGES" ] || { echo "rsync has copied $(wc -l <copied) files"; exit 1; }
 fi
 
-# A later pass needs most: it maps two manifests. MooseFS's master is measured after a start.
+# The first pass and a later one count. MooseFS's master is measured after a start.
 [ -z "$MEMORY" ] || printf '\n| files | peak memory of a pass, MiB | its time, ms | memory of the master of MooseFS, MiB |\n|---|---|---|---|\n'
 for files in $MEMORY; do
   grow many "$files"
