@@ -1,13 +1,14 @@
 package main
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"maps"
 	"net"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -17,6 +18,7 @@ import (
 
 const (
 	sampleCount = 240 // of a run
+	heapEvery   = 20  // samples; the last profile of each quarter stays with the logs of a run that fails
 	// levelAfter is the shortest run in which sizes are judged: before its half, caches and the trash fill.
 	levelAfter = 40 * time.Minute
 )
@@ -39,7 +41,7 @@ type history map[string]*[4][]size
 // sample notes the sizes of all processes until the end.
 func (s *site) sample(ctx context.Context, every time.Duration, h history) {
 	end, _ := ctx.Deadline()
-	for began := time.Now(); ; {
+	for n, began := 1, time.Now(); ; n++ {
 		select {
 		case <-ctx.Done():
 			return
@@ -50,6 +52,9 @@ func (s *site) sample(ctx context.Context, every time.Duration, h history) {
 		s.mu.Unlock()
 		quarter := min(3, 4*time.Since(began)/end.Sub(began))
 		for name, w := range all {
+			if n%heapEvery == 0 {
+				_ = os.WriteFile(filepath.Join(s.Dir, fmt.Sprintf("%s-heap-%d.log", name, quarter+1)), w.heap(), 0o644) // a clue
+			}
 			for name, now := range w.sizes(name) {
 				if h[name] == nil {
 					h[name] = new([4][]size)
@@ -92,18 +97,28 @@ func sizeOf(pid int) size {
 	return now
 }
 
-// goroutines asks the metrics; 0: they do not answer.
-func (w watched) goroutines() (n float64) {
+// get returns the body of a page, or what has come of it in a moment.
+func (w watched) get(path string) []byte {
 	var conn net.Conn
 	if w.http == "" || w.host.Do(func() (err error) { conn, err = net.DialTimeout("tcp", w.http, moment); return err }) != nil {
-		return 0
+		return nil
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(moment)) // what has come until then will do
-	fmt.Fprintf(conn, "GET /metrics HTTP/1.0\r\nHost: %s\r\n\r\n", w.http)
-	for lines := bufio.NewScanner(conn); lines.Scan(); {
-		if text, ok := strings.CutPrefix(lines.Text(), "go_goroutines "); ok {
-			n, _ = strconv.ParseFloat(text, 64)
+	_ = conn.SetDeadline(time.Now().Add(moment))
+	fmt.Fprintf(conn, "GET %s HTTP/1.0\r\nHost: %s\r\n\r\n", path, w.http)
+	reply, _ := io.ReadAll(conn)
+	_, body, _ := bytes.Cut(reply, []byte("\r\n\r\n"))
+	return body
+}
+
+// heap is a profile for 'go tool pprof', as text that ends with the runtime's counters.
+func (w watched) heap() []byte { return w.get("/debug/pprof/heap?debug=1") }
+
+// goroutines asks the metrics; 0: they do not answer.
+func (w watched) goroutines() (n float64) {
+	for line := range strings.Lines(string(w.get("/metrics"))) {
+		if text, ok := strings.CutPrefix(line, "go_goroutines "); ok {
+			n, _ = strconv.ParseFloat(strings.TrimSpace(text), 64)
 		}
 	}
 	return n
