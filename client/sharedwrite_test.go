@@ -154,10 +154,12 @@ func TestSharersKeepAQuota(t *testing.T) {
 		})
 	}
 	writers.Wait()
-	read(t, files[0], 0, 1)
+	if got := read(t, files[0], 0, block); accepted[0] > 0 && bytes.Count(got, []byte{1}) != block {
+		t.Error("the first block is not as it was written")
+	}
 	sum := accepted[0] + accepted[1] + accepted[2]
 	if used := cl.used(t, a, a.Root())["size"]; sum > most || sum < most/2 || used != sum {
-		t.Errorf("%d bytes were accepted and %d are counted, of %d", sum, used, most)
+		t.Errorf("%d bytes were accepted (%v) and %d are counted, of %d", sum, accepted, used, most)
 	}
 }
 

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"runtime/pprof"
@@ -48,9 +49,10 @@ func TestStormOfKills(t *testing.T) {
 
 // storm runs until its time is over; disturb is called again and again meanwhile.
 func storm(t *testing.T, cl *cluster, disturb func()) {
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})) // says why bytes are lost
 	clients := []*Client{
-		cl.connect(func(c *Config) { c.Notify = sleepyKernel{} }),
-		cl.connect(func(c *Config) { c.Notify = sleepyKernel{}; c.WriteBuffer = 4 << 20; c.Inodes = 16 }),
+		cl.connect(func(c *Config) { c.Notify, c.Log = sleepyKernel{}, log }),
+		cl.connect(func(c *Config) { c.Notify, c.Log = sleepyKernel{}, log; c.WriteBuffer = 4 << 20; c.Inodes = 16 }),
 	}
 	d := mkdir(t, clients[0], clients[0].Root(), "d")
 	length := 4 * time.Second
