@@ -255,6 +255,15 @@ func TestLastReplicaComesBack(t *testing.T) {
 	}
 }
 
+// TestChunkGoesWhileItIsRaised: the writer asks for another lease, and gives nothing up.
+func TestChunkGoesWhileItIsRaised(t *testing.T) {
+	f, w := leased(100)
+	w.Dropped(2, &Step{Round: w.round}, nil, status.NoChunk)
+	if err, _ := f.Failure(); err != nil || !w.again {
+		t.Errorf("the file has failed with %v; the chunk goes on: %v", err, w.again)
+	}
+}
+
 // TestLeaseGoesBeforeW: a mount that was taken for dead may lose a lease before it hears that W is lost. The master may
 // have freed the chunk as one that was never written, and what is durable is no longer kept here.
 func TestLeaseGoesBeforeW(t *testing.T) {
