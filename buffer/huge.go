@@ -1,6 +1,7 @@
 package buffer
 
 import (
+	"runtime"
 	"sync/atomic"
 	"unsafe"
 
@@ -46,12 +47,35 @@ func blockFor(size int) int {
 // the list. Any of them keeps the whole block from the collector.
 func carve(l *freeList, size int) []byte {
 	n := blockFor(size)
-	b := make([]byte, n+hugePage) // the rest is never used: the heap gives no such alignment
-	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (hugePage - 1)
-	b = b[skip : skip+n]
-	_ = unix.Madvise(b, unix.MADV_HUGEPAGE) // an old kernel, or one without: no harm
+	b := hugePages(make([]byte, n+hugePage)) // the heap gives no such alignment
 	for off := size; off+size <= n; off += size {
 		l.put(&b[off])
 	}
 	return b[:size]
+}
+
+// hugePages returns the aligned part of a new allocation, a huge page less, and has the kernel back only that.
+func hugePages(all []byte) []byte {
+	first := uintptr(unsafe.Pointer(&all[0]))
+	skip, n := -first&(hugePage-1), uintptr(len(all)-hugePage)
+	block := addresses{first + skip, first + skip + n}
+	// The heap has touched all of it to clear it.
+	addresses{first, block.from}.advise(unix.MADV_DONTNEED)
+	addresses{block.to, first + uintptr(len(all))}.advise(unix.MADV_DONTNEED)
+	block.advise(unix.MADV_HUGEPAGE)
+	// Advice outlasts the block: the kernel would keep filling up whatever the heap puts there next. At worst that is
+	// another block, made before the cleanup has run, which then has small pages.
+	runtime.AddCleanup(&all[0], func(a addresses) { a.advise(unix.MADV_NOHUGEPAGE) }, block)
+	return all[skip : skip+n]
+}
+
+// addresses is a range of memory that keeps nothing from the collector.
+type addresses struct{ from, to uintptr }
+
+// advise is madvise(2) for the whole pages in the range. What an old kernel refuses does no harm.
+func (a addresses) advise(advice uintptr) {
+	page := uintptr(unix.Getpagesize())
+	if from, to := (a.from+page-1)&^(page-1), a.to&^(page-1); from < to {
+		_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, advice)
+	}
 }
