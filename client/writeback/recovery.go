@@ -330,7 +330,7 @@ func (w *Chunk) Dropped(now int64, s *Step, chunks []wire.ChunkLoc, err error) {
 		w.again = true
 	case status.Stale, status.NotFound:
 		w.f.say(Bury)
-	case status.NoLease, status.NoChunk, status.StaleVersion, status.Again: // NoChunk: it went while the raise was logged
+	case status.NoLease, status.NoChunk, status.StaleVersion, status.Again: // NoChunk is NoLease from a master of 0.4.0
 		w.askAnew()
 	default:
 		away := code == status.NoServers || code == status.Busy || code == status.Timeout

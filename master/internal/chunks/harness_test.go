@@ -85,7 +85,7 @@ func (h *fakeHost) Submit(c *pipeline.Change) {
 }
 
 func (h *fakeHost) LogFor(_ uint64, op state.Op, done func(state.Result, error)) {
-	h.Later(func() { done(h.Apply(op), nil) })
+	h.Later(func() { done(h.Try(op), nil) })
 }
 
 type counter int

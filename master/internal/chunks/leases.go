@@ -133,7 +133,12 @@ func (l *Leases) renewable(c Change, id chunk.ID) error {
 	k, _ := l.host.State().Chunk(id)
 	placeable := l.versions.isUnused(&k) && (k.Fresh || len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino))
 	if placeable || !l.servers.Missing() || !l.servers.Await(c) {
-		l.versions.raise(&wire.LeaseFail{Chunk: id}, resume(c))
+		l.versions.raise(&wire.LeaseFail{Chunk: id}, func(err error) {
+			if now, _ := l.host.State().Chunk(id); now.Lease != k.Lease {
+				err = nil // it has ended meanwhile: c gets another
+			}
+			resume(c)(err)
+		})
 	}
 	return wait.ErrWaiting
 }
@@ -224,8 +229,8 @@ func (l *Leases) Sealed(session uint64, mount Mount, m *wire.SealStripe) []wire.
 }
 
 // Fail takes in a writer's report of failed copies: it raises the version on the others, and calls done with the new
-// location, or with none if the chunk is gone. A report that is sent again after it was executed finds a newer version,
-// and the mount asks for the lease anew.
+// location. A report that is sent again after it was executed finds a newer version, and the mount asks for the lease
+// anew.
 func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func([]wire.ChunkLoc, error)) {
 	info, ok := l.host.State().Chunk(m.Chunk)
 	switch {
@@ -246,10 +251,10 @@ func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func(
 		if ok && k.Lease == session && m.Durable && status.CodeOf(err) == status.IO { // the writer gives up
 			l.recovery.start(m.Chunk).Written = true
 		}
-		if err == nil && ok && mount.Rule != nil && (k.Lease != session || l.recovery.Has(m.Chunk)) {
+		if err == nil && mount.Rule != nil && (k.Lease != session || l.recovery.Has(m.Chunk)) {
 			err = status.Errorf(status.NoLease, "chunk %v", m.Chunk) // its tokens were voided meanwhile
 		}
-		if err != nil || !ok {
+		if err != nil {
 			done(nil, err)
 			return
 		}

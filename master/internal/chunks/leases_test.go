@@ -1,6 +1,8 @@
 package chunks
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -452,6 +454,43 @@ func TestFreedWhileRaised(t *testing.T) {
 	s.answerLate()
 	if c.pass(time.Second); len(res.Effects.Freed) != 1 || len(s.copies) > 0 {
 		t.Errorf("%v is freed, and %d copies are left", res.Effects.Freed, len(s.copies))
+	}
+}
+
+// Whenever a chunk goes during a raise, the writer hears nothing for which it would give its bytes up.
+func TestFreedAtEveryStepOfARaise(t *testing.T) {
+	cutAfter := func(c *cluster, ino inode.Ino, steps int, over func() bool) bool {
+		for ; steps > 0 && c.host.Step(); steps-- {
+		}
+		if over() {
+			return false
+		}
+		res := c.host.Apply(&state.SetAttr{Ino: ino, Valid: inode.SetSize})
+		c.Applied(&res.Effects)
+		c.host.Run()
+		return true
+	}
+	for steps := range 100 {
+		c := newCluster(t, 2)
+		ino, loc := c.create()
+		c.write(loc)
+		answer := errNoAnswer
+		c.Leases.Fail(session, Mount{}, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
+			func(_ []wire.ChunkLoc, err error) { answer = err })
+		if cutAfter(c, ino, steps, func() bool { return !errors.Is(answer, errNoAnswer) }) {
+			wantCode(t, fmt.Sprintf("a report, after %d steps", steps), answer, status.NoLease)
+		}
+
+		c = newCluster(t, 1)
+		ino, loc = c.create()
+		c.write(loc)
+		c.stepDown()
+		c.lead()
+		c.server(1).join()
+		r := &leaseRequest{c: c, ino: ino, patience: c.host.Now().Add(serverWait)}
+		if r.Retry(); cutAfter(c, ino, steps, func() bool { return !r.waiting() }) && r.err != nil {
+			t.Fatalf("a renewal, after %d steps: %v", steps, r.err)
+		}
 	}
 }
 

@@ -142,7 +142,9 @@ func (v *versions) conclude(r *reconcile.Raise, answers acks, done func(error)) 
 	}
 	op := &state.LeaseFail{Ino: info.Ino, Index: info.Index, Chunk: r.Chunk, Version: r.Next}
 	v.host.LogFor(info.Lease, op, func(res state.Result, err error) {
-		if err = pipeline.Err(&res, err); err == nil {
+		if _, ok := v.host.State().Chunk(r.Chunk); !ok && err == nil {
+			err = status.Errorf(status.NoLease, "chunk %v", r.Chunk)
+		} else if err = pipeline.Err(&res, err); err == nil {
 			record(r.Chunk, set)
 		}
 		done(err)

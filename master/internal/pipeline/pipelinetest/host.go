@@ -185,10 +185,15 @@ func (h *Host) Advance(d time.Duration) {
 // Depose drops all that is queued or waits. Timers stay.
 func (h *Host) Depose() { h.queue, h.answers, h.waits = nil, nil, wait.New(h.Later) }
 
-// Apply applies an operation of Session at once. The test fails if the state refuses it.
+// Try applies an operation of Session at once.
+func (h *Host) Try(op state.Op) state.Result {
+	return h.State.Apply(&state.Entry{Time: h.entryTime(), Session: Session, Op: op})
+}
+
+// Apply is Try, but the test fails if the state refuses.
 func (h *Host) Apply(op state.Op) state.Result {
 	h.T.Helper()
-	res := h.State.Apply(&state.Entry{Time: h.entryTime(), Session: Session, Op: op})
+	res := h.Try(op)
 	if res.Code != status.OK {
 		h.T.Fatalf("%s: %v", op, res.Code)
 	}
