@@ -26,10 +26,10 @@ var worlds = []struct {
 	run    func(uint64, io.Writer) (Stats, error)
 	failed []uint64 // further seeds that have caught a fault or a mutation
 }{
-	{"keys", 200, Run, []uint64{213, 435, 1195, 195350846308367}},
-	{"credentials", 100, RunWithCredentials, []uint64{951, 1643}},
-	{"stripes", 100, RunWithStripes, []uint64{106}},
-	{"disasters", 60, RunWithDisasters, []uint64{62, 76, 110, 456, 1123}},
+	{"keys", 200, Run, []uint64{213, 238, 435, 1195, 195350846308367}},
+	{"credentials", 100, RunWithCredentials, []uint64{133, 288, 951, 1643}},
+	{"stripes", 100, RunWithStripes, []uint64{106, 322}},
+	{"disasters", 60, RunWithDisasters, []uint64{61, 62, 76, 110, 136, 456, 1123}},
 	{"snapshots", 36, RunWithSnaps, nil},
 	{"sharing", 15, RunWithSharing, nil},
 	{"parallel", 48, RunInParallel, []uint64{4103, 4797, 7933}},
