@@ -277,12 +277,13 @@ func (o *operator) watchDrains() (some bool) {
 // remove takes the master at its word, at once or after a while, and destroys a chunkserver with its disk.
 func (o *operator) remove(h *serverHost) {
 	w := o.w
-	w.checkRemovable(h)
-	if !w.Calm && w.One(3) {
+	if !w.checkRemovable(h) || !w.Calm && w.One(3) {
 		return
 	}
 	w.Sleep(w.Between(0, pick(w, []seed.Nanos{seed.Ms, 300 * seed.Ms})))
-	w.checkRemovable(h)
+	if !w.checkRemovable(h) {
+		return
+	}
 	w.Notef("%s is removed for good", h)
 	w.stats.Removed++
 	h.removed, h.drain = true, nil

@@ -136,18 +136,24 @@ func (w *world) checkDelete(h *serverHost, ids []chunk.ID, sent era) {
 	}
 }
 
-// checkRemovable makes sure that no chunk needs a chunkserver, of which the master has said so.
-func (w *world) checkRemovable(h *serverHost) {
+// checkRemovable makes sure that no chunk needs a chunkserver, of which the master has said so. It returns false if one
+// does because other copies have failed its writer since: then the drain begins again.
+func (w *world) checkRemovable(h *serverHost) bool {
+	removable := true
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {
 		if h.version(k.ID) != k.Version {
 			return true
 		}
 		if holders := w.holders(&k); k.Lease != 0 || len(holders)-1 < h.drain.of(&k)-w.coding.lost() {
+			if removable = false; w.truth.failed[k.ID] > w.truth.drained[h.id] && w.truth.drained[h.id] != 0 {
+				return true
+			}
 			w.Failf("%s is said to be removable, but chunk %v of file %d, version %d, lease %d, whose class asks for "+
 				"%d copies, is on %v", h, k.ID, k.Ino, k.Version, k.Lease, h.drain.of(&k), holders)
 		}
 		return true
 	})
+	return removable
 }
 
 // staying lists the chunkservers that are neither removed nor being drained.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/buffer"
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
@@ -27,6 +28,10 @@ type truth struct {
 	shown uint64 // of the last one that a leader has applied: nobody can know of those that only standbys have
 	files map[inode.Ino]*content
 	taken *content // what the snapshot has that is being made
+
+	// The entries at which a writer has last reported failed copies, and at which a drain has last ended.
+	failed  map[chunk.ID]uint64
+	drained map[chunk.Server]uint64
 }
 
 // content is one file.
@@ -63,7 +68,9 @@ type change struct {
 }
 
 func (t *truth) begin(w *world) {
-	*t = truth{w: w, st: state.New(0), files: map[inode.Ino]*content{}}
+	*t = truth{
+		w: w, st: state.New(0), files: map[inode.Ino]*content{}, failed: map[chunk.ID]uint64{}, drained: map[chunk.Server]uint64{},
+	}
 }
 
 // committed is told of entries that a master is about to apply.
@@ -117,6 +124,12 @@ func (t *truth) apply(e *state.Entry) {
 			}
 			f.mtime = t.attr(op.Ino).Mtime
 			f.times, f.last, f.shaky, f.given = []int64{f.mtime}, nil, false, false
+		}
+	case *state.LeaseFail:
+		t.failed[op.Chunk] = t.index
+	case *state.SetDrain:
+		if op.Drain.Ended != 0 {
+			t.drained[op.Drain.Server] = t.index
 		}
 	case *state.RevokeCredential, *state.SetRule:
 		t.w.access.oust()
