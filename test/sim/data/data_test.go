@@ -26,7 +26,7 @@ var worlds = []struct {
 	run    func(uint64, io.Writer) (Stats, error)
 	failed []uint64 // further seeds that have caught a fault or a mutation
 }{
-	{"keys", 200, Run, []uint64{213, 238, 435, 1195, 195350846308367}},
+	{"keys", 200, Run, []uint64{213, 238, 435, 499, 1195, 195350846308367}},
 	{"credentials", 100, RunWithCredentials, []uint64{133, 288, 951, 1643}},
 	{"stripes", 100, RunWithStripes, []uint64{106, 322}},
 	{"disasters", 60, RunWithDisasters, []uint64{61, 62, 76, 110, 136, 456, 1123}},
