@@ -77,7 +77,7 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 			drop = false
 			continue
 		}
-		if !w.ends(now, how, closed) && !w.passed(m.Size) {
+		if (!w.ends(now, how, closed) || f.awaitsSurvey(w, how)) && !w.passed(m.Size) {
 			continue
 		}
 		if w.torn || w.lease == noLease || w.lease == renewing {

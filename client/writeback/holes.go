@@ -57,6 +57,14 @@ func (f *File) Surveyed(asked int64, list, pages []uint32) {
 	}
 }
 
+// awaitsSurvey says whether a lease stays for the next Commit, since it came to its end while other chunks were surveyed.
+// Under a shared W nobody would count the holes afterwards.
+func (f *File) awaitsSurvey(w *Chunk, how How) bool {
+	_, maybe := f.holes.maybe[w.index]
+	_, found := f.holes.found[w.index]
+	return maybe && !found && how != CommitAll
+}
+
 // tellHoles gives what a Commit says of the holes that were found, and takes it for told.
 func (f *File) tellHoles() (list []wire.PageCount) {
 	h := &f.holes
