@@ -224,6 +224,7 @@ type proxy struct {
 	mute  atomic.Bool  // the master hears nothing
 	alias atomic.Bool  // it sees the address 127.0.0.2
 	rate  atomic.Int64 // bytes in a second that each connection takes there; 0: any number
+	late  sync.RWMutex // holds back what the master says
 	conns map[net.Conn]struct{}
 }
 
@@ -270,8 +271,20 @@ func (p *proxy) serve(in net.Conn) {
 		_, _ = io.Copy(muted{throttled{out, &p.rate}, &p.mute}, in)
 		_ = out.Close()
 	}()
-	io.Copy(in, out)
+	_, _ = io.Copy(gated{in, &p.late}, out)
 	in.Close()
+}
+
+// gated waits while its gate is locked.
+type gated struct {
+	io.Writer
+	gate *sync.RWMutex
+}
+
+func (w gated) Write(p []byte) (int, error) {
+	w.gate.RLock()
+	defer w.gate.RUnlock()
+	return w.Writer.Write(p)
 }
 
 // throttled takes so many bytes in a second, unless that is 0.

@@ -52,9 +52,10 @@ func (n *node) directory() *dirState {
 	return n.dir
 }
 
-// put notes what a name means; 0: nothing. It is void without right D. n.mu is held.
+// put notes what a name means; 0: nothing. It is void without right D, but not after the lease has run out, which
+// may be renewed. n.mu is held.
 func (d *dirState) put(n *node, name string, ino inode.Ino) {
-	if !n.can(inode.D) {
+	if n.relied(); !n.caps.May(inode.D) {
 		return
 	}
 	old, known := d.names[name]
