@@ -88,6 +88,11 @@ func (d *dirState) look(n *node, name string) (ino inode.Ino, ok bool) {
 	if !n.can(inode.D) {
 		return 0, false
 	}
+	return d.noted(name)
+}
+
+// noted is look, whether or not that may be relied on now.
+func (d *dirState) noted(name string) (ino inode.Ino, ok bool) {
 	if ino, ok = d.names[name]; ok {
 		return ino, true
 	}

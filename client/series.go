@@ -112,7 +112,7 @@ func (n *node) learnSeries(k *session.Call, r *wire.ReadDirReply) bool {
 	}
 	for i := range r.Entries {
 		e := &r.Entries[i]
-		if _, known := n.dir.look(n, e.Name); !known && !n.dir.full(n, e.Name) {
+		if _, known := n.dir.noted(e.Name); !known && !n.dir.full(n, e.Name) {
 			n.dir.put(n, e.Name, e.Attr.Ino)
 		}
 	}

@@ -103,14 +103,12 @@ func (f *Inode) dropW() {
 }
 
 // Ahead reports whether the attributes here may be newer than the master's, as until a revocation of W is answered.
-func (f *Inode) Ahead() bool { return f.ahead() && f.m.Host.Alive() }
-
-func (f *Inode) ahead() bool { return *f.known && f.data != nil && f.holdsW() }
+func (f *Inode) Ahead() bool { return *f.known && f.data != nil && f.holdsW() }
 
 // Learn takes over attributes that the master has sent, but for what was changed here. It does so after the lease has
 // run out, too: that may be renewed, and no revocation tells of a change of the mount's own.
 func (f *Inode) Learn(a *inode.Attr) {
-	if (f.caps.May(inode.R) || f.ahead()) && (!*f.known || a.Gen >= f.attr.Gen && !f.owner.Presence().Async) {
+	if (f.caps.May(inode.R) || f.Ahead()) && (!*f.known || a.Gen >= f.attr.Gen && !f.owner.Presence().Async) {
 		f.learn(a)
 	}
 }
