@@ -85,7 +85,13 @@ func (h *fakeHost) Submit(c *pipeline.Change) {
 }
 
 func (h *fakeHost) LogFor(_ uint64, op state.Op, done func(state.Result, error)) {
-	h.Later(func() { done(h.Try(op), nil) })
+	h.Later(func() {
+		res := h.Try(op)
+		if res.Code != status.OK && res.Code != status.NoChunk { // a test may free the chunk meanwhile
+			h.T.Fatalf("%s: %v", op, res.Code)
+		}
+		done(res, nil)
+	})
 }
 
 type counter int

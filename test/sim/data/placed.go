@@ -137,7 +137,7 @@ func (w *world) checkDelete(h *serverHost, ids []chunk.ID, sent era) {
 }
 
 // checkRemovable makes sure that no chunk needs a chunkserver, of which the master has said so. It returns false if one
-// does because other copies have failed its writer since: then the drain begins again.
+// does after its lease was raised since, as when other copies fail: then the drain begins again.
 func (w *world) checkRemovable(h *serverHost) bool {
 	removable := true
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {

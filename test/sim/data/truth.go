@@ -29,7 +29,7 @@ type truth struct {
 	files map[inode.Ino]*content
 	taken *content // what the snapshot has that is being made
 
-	// The entries at which a writer has last reported failed copies, and at which a drain has last ended.
+	// The entries at which the version of a leased chunk was last raised, and at which a drain has last ended.
 	failed  map[chunk.ID]uint64
 	drained map[chunk.Server]uint64
 }
