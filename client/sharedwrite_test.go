@@ -157,10 +157,9 @@ func TestSharersKeepAQuota(t *testing.T) {
 	if got := read(t, files[0], 0, block); accepted[0] > 0 && bytes.Count(got, []byte{1}) != block {
 		t.Error("the first block is not as it was written")
 	}
-	for _, f := range files { // the holes that a mount fills are in its loan until it tells of them
-		f.n.c.Inform(bg, ino)
-	}
 	sum := accepted[0] + accepted[1] + accepted[2]
+	// The holes that a mount fills are in its loan until its lease of the chunk has been idle, and ends.
+	eventually(t, "all that was accepted is counted", func() bool { return cl.used(t, a, a.Root())["size"] >= sum })
 	if used := cl.used(t, a, a.Root())["size"]; sum > most || sum < most/2 || used != sum {
 		t.Errorf("%d bytes were accepted (%v) and %d are counted, of %d", sum, accepted, used, most)
 	}
