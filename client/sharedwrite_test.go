@@ -158,7 +158,7 @@ func TestSharersKeepAQuota(t *testing.T) {
 		t.Error("the first block is not as it was written")
 	}
 	sum := accepted[0] + accepted[1] + accepted[2]
-	// The holes that a mount fills are in its loan until its lease of the chunk has been idle, and ends.
+	// The holes that a mount fills are in its loan until it gives the chunk back, which fsync does not wait for.
 	eventually(t, "all that was accepted is counted", func() bool { return cl.used(t, a, a.Root())["size"] >= sum })
 	if used := cl.used(t, a, a.Root())["size"]; sum > most || sum < most/2 || used != sum {
 		t.Errorf("%d bytes were accepted (%v) and %d are counted, of %d", sum, accepted, used, most)
