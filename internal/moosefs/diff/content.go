@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
@@ -45,7 +46,7 @@ func (d *differ) eachInode(visit func(*pair)) {
 }
 
 func (d *differ) distrusts(p *pair) bool {
-	if d.old.Emptied(p.new.Ino) || has(d.new.Writes.Files, p.new.Ino) {
+	if d.old.Emptied(p.new.Ino) || has(d.new.Writes.Files, p.new.Ino) || p.old.Small() && p.new.Flags&inode.Snapshot != 0 {
 		return true
 	}
 	// A ctime has whole seconds, so it hides a write that follows in the same one.

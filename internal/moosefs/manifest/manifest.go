@@ -59,7 +59,7 @@ type Header struct {
 // Writes is what the changelog has said of changes in place since the previous manifest. The lists are in order.
 type Writes struct {
 	Chunks []metadata.ChunkID `json:"chunks"`
-	Files  []metadata.Ino     `json:"files"`
+	Files  []metadata.Ino     `json:"files"` // that were repaired, or were Small and edited
 	// Gap says that lines are missing, so a file with another ctime may have changed anywhere.
 	Gap bool `json:"gap,omitempty"`
 	// Blind says that those of the last minute are among them. A ctime follows its write by some seconds, so the next
@@ -116,6 +116,15 @@ func KeyOf(id metadata.ChunkID, length uint32) (Key, bool) {
 
 // Length is the reverse of KeyOf.
 func (k Key) Length() uint64 { return uint64(k%(1<<lengthBits)) + 1 }
+
+const maxSmall = 1 << 20
+
+// Small reports whether a file is copied whole after any edit, and after mfsmakesnapshot has put a file under its
+// number. So a pass may read another chunk there than the manifest has, without knowing it: should the file get its
+// own back from a snapshot, the next pass still copies it.
+func (e *Entry) Small() bool {
+	return e.Kind == metadata.File && e.Size <= maxSmall && e.Flags&inode.Snapshot == 0
+}
 
 // Manifest is one that has been opened. The zero value has no entries.
 type Manifest struct {

@@ -49,13 +49,17 @@ func (l Line) Overwritten() ChunkID {
 	return 0
 }
 
-// Repaired returns the file that the line sets back to an older version of a chunk, or 0.
-func (l Line) Repaired() Ino {
-	if string(l.Op) == "REPAIR" {
+// Edited returns the file to which the line may give other chunks, or 0. Only a SNAPSHOT does so without naming it.
+func (l Line) Edited() Ino {
+	switch string(l.Op) {
+	case "WRITE", "TRUNC", "LENGTH", "APPEND", "REPAIR", "ROLLBACK", "SETFILECHUNK":
 		return Ino(l.args.u32())
 	}
 	return 0
 }
+
+// Repairs reports whether the line may set that file back to an older version of a chunk.
+func (l Line) Repairs() bool { return string(l.Op) == "REPAIR" }
 
 func (f *fields) next() []byte {
 	f.bad = f.bad || f.over

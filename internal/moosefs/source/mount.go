@@ -144,10 +144,12 @@ type Chunk struct {
 	ID     metadata.ChunkID
 	Index  uint32
 	Length uint32
+
+	Unchecked bool // any chunk at that place will do, which spares the master a question
 }
 
 // Read passes the bytes of a chunk on in pieces of zip.Buffer. Without an error they are those of the chunk's ID,
-// though a writer may have changed them in place.
+// unless it is Unchecked, though a writer may have changed them in place.
 func (m *Mount) Read(ctx context.Context, c *Chunk, piece func([]byte)) error {
 	// The kernel's cache goes by the mtime, which can be put back.
 	fd, st, err := m.open(c.Path, unix.O_RDONLY|unix.O_DIRECT|unix.O_NONBLOCK|unix.O_NOCTTY)
@@ -173,6 +175,9 @@ func (m *Mount) Read(ctx context.Context, c *Chunk, piece func([]byte)) error {
 			piece(b[:n])
 			done += n
 		}
+	}
+	if c.Unchecked {
+		return nil
 	}
 	id, err := m.chunkAt(c.Ino, c.Index)
 	if err != nil {

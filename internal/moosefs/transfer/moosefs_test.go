@@ -153,7 +153,7 @@ func (m *moose) Read(ctx context.Context, c *source.Chunk, piece func([]byte)) e
 		}
 		piece(b)
 	}
-	if id != c.ID {
+	if id != c.ID && !c.Unchecked {
 		return source.ErrReplaced
 	}
 	return nil

@@ -30,7 +30,7 @@ const (
 
 // watcher gathers manifest.Writes.
 type watcher struct {
-	base    *manifest.Header
+	base    *manifest.Manifest
 	next    uint64
 	gap     bool
 	setBack bool   // the last line of the base is another one now
@@ -50,8 +50,11 @@ func (w *watcher) see(l metadata.Line) {
 	w.next = l.Version + 1
 	if id := l.Overwritten(); id != 0 && id <= w.base.Highest {
 		w.chunks[id] = true
-	} else if ino := l.Repaired(); ino != 0 {
-		w.files[ino] = true
+	}
+	if i, found := w.base.Find(l.Edited()); found {
+		if e := w.base.Entry(i); e.Small() || l.Repairs() {
+			w.files[e.Ino] = true
+		}
 	}
 }
 
@@ -77,7 +80,7 @@ func (im *Import) errOtherCluster(why string) error {
 
 // load returns a tree that is not older than any byte of the copy. So a chunk that has not changed in it is right there.
 func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manifest.Writes, error) {
-	w := watcher{base: &im.base.Header, next: im.base.Version, chunks: map[metadata.ChunkID]bool{}, files: map[metadata.Ino]bool{}}
+	w := watcher{base: im.base.Manifest, next: im.base.Version, chunks: map[metadata.ChunkID]bool{}, files: map[metadata.Ino]bool{}}
 	first := im.base.Len() == 0
 	if first {
 		w.next = math.MaxUint64

@@ -111,8 +111,11 @@ func put[T any](ctx context.Context, to chan<- T, item T) bool {
 }
 
 func (s *sender) newRead(st *diff.Step) *read {
+	e := s.pass.Entry(st.Entry)
+	_, shared := s.pass.Shared(&e, st.Index)
 	r := &read{Chunk: source.Chunk{
-		Path: s.pass.Path(st.Entry), Ino: s.pass.Entry(st.Entry).Ino, ID: st.Chunk, Index: st.Index, Length: manifest.Within(st.Size, st.Index),
+		Path: s.pass.Path(st.Entry), Ino: e.Ino, ID: st.Chunk, Index: st.Index, Length: manifest.Within(st.Size, st.Index),
+		Unchecked: e.Small() && !shared,
 	}}
 	r.pieces, r.partial = make(chan []byte, r.tokens()), st.Common > 0
 	return r

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -222,13 +223,21 @@ func TestRecordedUsers(t *testing.T) {
 	}
 }
 
-// newSmallMove has the file f with chunk 1, which a mount has open, and its snapshot g.
-func newSmallMove(t *testing.T) *move {
+// newLoneMove has the file f with chunk 1, which a mount has open.
+func newLoneMove(t *testing.T) *move {
 	m := newMove(t, 1)
 	m.restart([]byte("MFSM NEW"), nil, false)
 	m.do("SETMETAID(1)", "SESADD(#1,1,8,0000,0,0,999,999,1,9,0,4294967295,0x00000000,167772161,/mnt/work):1",
-		"CREATE(1,f,1,438,18,7,7,0):2", "ACQUIRE(1,2)", "WRITE(2,0,1,0):1", "LENGTH(2,100,0)", "UNLOCK(1)",
-		"SNAPSHOT(2,1,g,0,72,0,[0],18):3,0,0,0,0,1")
+		"CREATE(1,f,1,438,18,7,7,0):2", "ACQUIRE(1,2)", "WRITE(2,0,1,0):1", "LENGTH(2,100,0)", "UNLOCK(1)")
+	return m
+}
+
+const snapshotOfF = "SNAPSHOT(2,1,g,0,72,0,[0],18):3,0,0,0,0,1"
+
+// newSmallMove has its snapshot g, too.
+func newSmallMove(t *testing.T) *move {
+	m := newLoneMove(t)
+	m.do(snapshotOfF)
 	return m
 }
 
@@ -256,6 +265,31 @@ func TestOverwrittenOriginIsNotShared(t *testing.T) {
 	m.setOnRead(func() {})
 	ok(t, m.finish(Ending{}))
 	m.wantSame(true)
+}
+
+// The pass reads another chunk than its manifest has, and then the file gets its own back from a snapshot.
+func TestChunkThatReturnsIsCopiedAgain(t *testing.T) {
+	copied := []string{snapshotOfF, "WRITE(2,0,1,1):2", "UNLOCK(2)"}
+	removed := []string{"RELEASE(1,2)", "UNLINK(1,f):2", "PURGE(2)", "FREEINODES(0):1,0,2"} // its number is free again
+	for name, c := range map[string]struct{ meanwhile, later []string }{
+		"by appending": {copied, []string{"LENGTH(2,0,1)", "APPEND(2,3,0,0)"}},
+		"by a snapshot": {
+			slices.Concat([]string{snapshotOfF, "CREATE(1,e,1,438,18,7,7,0):4"}, removed, []string{"SNAPSHOT(4,1,f,0,72,0,[0],18):2,0,0,0,0,1"}),
+			slices.Concat(removed[1:], []string{"SNAPSHOT(3,1,f,0,72,0,[0],18):2,0,0,0,0,1"}),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newLoneMove(t)
+			m.setOnRead(func() { m.do(c.meanwhile...) })
+			if ok(t, m.run(bg)); m.last.Again != 0 {
+				t.Error("the master was asked for the chunk of a small file")
+			}
+			m.setOnRead(func() {})
+			m.do(c.later...)
+			ok(t, m.run(bg))
+			m.wantSame(false)
+		})
+	}
 }
 
 func TestFinishRefuses(t *testing.T) {
