@@ -119,9 +119,9 @@ func (k Key) Length() uint64 { return uint64(k%(1<<lengthBits)) + 1 }
 
 const maxSmall = 1 << 20
 
-// Small reports whether a file is copied whole after any edit, and after mfsmakesnapshot has put a file under its
-// number. So a pass may read another chunk there than the manifest has, without knowing it: should the file get its
-// own back from a snapshot, the next pass still copies it.
+// Small reports whether a file is copied whole after any edit, and when its number appears with the flag that
+// mfsmakesnapshot sets. So a pass may read another chunk there than the manifest has, without knowing it: should the
+// file get its own back from a snapshot, the next pass still copies it.
 func (e *Entry) Small() bool {
 	return e.Kind == metadata.File && e.Size <= maxSmall && e.Flags&inode.Snapshot == 0
 }

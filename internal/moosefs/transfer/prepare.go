@@ -26,11 +26,13 @@ var shortPatience, longPatience = time.Second, 10 * time.Second
 const (
 	blindSeconds = 60 // see manifest.Writes
 	sampleSize   = 64
+	unloadEvery  = 64 // lookups, each of which may map a huge page while the tree needs the memory
 )
 
 // watcher gathers manifest.Writes.
 type watcher struct {
-	base    *manifest.Manifest
+	base    *pass
+	lookups int // in the base
 	next    uint64
 	gap     bool
 	setBack bool   // the last line of the base is another one now
@@ -54,6 +56,9 @@ func (w *watcher) see(l metadata.Line) {
 	if i, found := w.base.Find(l.Edited()); found {
 		if e := w.base.Entry(i); e.Small() || l.Repairs() {
 			w.files[e.Ino] = true
+		}
+		if w.lookups++; w.lookups%unloadEvery == 0 {
+			w.base.unload()
 		}
 	}
 }
@@ -80,7 +85,7 @@ func (im *Import) errOtherCluster(why string) error {
 
 // load returns a tree that is not older than any byte of the copy. So a chunk that has not changed in it is right there.
 func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manifest.Writes, error) {
-	w := watcher{base: im.base.Manifest, next: im.base.Version, chunks: map[metadata.ChunkID]bool{}, files: map[metadata.Ino]bool{}}
+	w := watcher{base: im.base, next: im.base.Version, chunks: map[metadata.ChunkID]bool{}, files: map[metadata.Ino]bool{}}
 	first := im.base.Len() == 0
 	if first {
 		w.next = math.MaxUint64
@@ -158,7 +163,7 @@ func (im *Import) store(ctx context.Context, current bool, inspect func(*metadat
 	defer debug.SetGCPercent(debug.SetGCPercent(20)) // a tree has few pointers, so collections are cheap
 	im.base.unload()
 	tree, writes, err := im.load(ctx, current)
-	if err != nil {
+	if im.base.unload(); err != nil {
 		return id, err
 	}
 	im.prepared = time.Now()

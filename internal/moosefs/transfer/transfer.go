@@ -72,7 +72,7 @@ type Result struct {
 
 	Changed, Removed uint64   // inodes and names, also by earlier attempts
 	Read, Shared     uint64   // bytes, by this attempt
-	Again            int      // files that were moved or replaced before they had been read
+	Again            int      // files that were found moved or replaced when they were read
 	Unreadable       []string // paths
 	Writers          []string // mounts of MooseFS that could write when the pass began; none for one that was resumed
 }
