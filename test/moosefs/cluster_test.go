@@ -56,7 +56,8 @@ func scratch(t *testing.T) string {
 	return dir
 }
 
-func startMooseFS(t *testing.T) *cluster {
+// startMooseFS takes further settings of the master.
+func startMooseFS(t *testing.T, settings ...string) *cluster {
 	if os.Getenv("VARVE_MOOSEFS") == "" {
 		t.Skip("run 'make test-import'")
 	}
@@ -67,8 +68,8 @@ func startMooseFS(t *testing.T) *cluster {
 	}
 	c.write("master/metadata.mfs", "MFSM NEW")
 	c.write("exports", "* / rw,alldirs,admin,maproot=0:0\n* . rw\n")
-	c.configure("master", "EXPORTS_FILENAME = "+dir+"/exports", "MATOML_LISTEN_HOST = "+address, "MATOCS_LISTEN_HOST = "+address,
-		"MATOCL_LISTEN_HOST = "+address, "INODE_REUSE_DELAY = 300")
+	c.configure("master", append(settings, "EXPORTS_FILENAME = "+dir+"/exports", "MATOML_LISTEN_HOST = "+address,
+		"MATOCS_LISTEN_HOST = "+address, "MATOCL_LISTEN_HOST = "+address, "INODE_REUSE_DELAY = 300")...)
 	c.daemon("master", "start")
 	t.Cleanup(func() { c.daemon("master", "stop") })
 	for i, name := range []string{"cs1", "cs2"} {

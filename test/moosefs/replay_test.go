@@ -31,7 +31,7 @@ func dump(t testing.TB, tree *metadata.Tree) []string {
 func TestReplay(t *testing.T) {
 	for seed := range seeds.Of(t, 1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			c := startMooseFS(t)
+			c := startMooseFS(t, "CHANGELOG_SAVE_MODE = 1") // by default the master loses lines while it stops
 			u, before := newUsers(c, c.users, seed), []byte("MFSM NEW")
 			for round := range 3 {
 				if u.run(700); round == 2 {

@@ -292,6 +292,26 @@ func TestChunkThatReturnsIsCopiedAgain(t *testing.T) {
 	}
 }
 
+// A master that stops may drop the last lines of its changelog. Its image has their changes.
+func TestLinesLostAtARestart(t *testing.T) {
+	m, rounds := newMove(t, 1), recorded.Rounds()
+	m.restart(rounds[0].Before, rounds[0].Log, false)
+	m.play(bytes.Count(rounds[0].Log, []byte("\n")) / 2)
+	ok(t, m.run(bg))
+	logged, err := os.Stat(m.dir + "/changelog.0.mfs")
+	ok(t, err)
+	m.play(math.MaxInt)
+	ok(t, os.Truncate(m.dir+"/changelog.0.mfs", logged.Size()))
+	m.restart(rounds[1].Before, rounds[1].Log, true)
+	m.play(100)
+	if ok(t, m.run(bg)); !m.last.Gap {
+		t.Error("the gap was not noticed")
+	}
+	m.play(math.MaxInt)
+	ok(t, m.finish(Ending{}))
+	m.wantSame(true)
+}
+
 func TestFinishRefuses(t *testing.T) {
 	m := newSmallMove(t)
 	m.lost = 1
