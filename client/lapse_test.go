@@ -66,3 +66,30 @@ func TestOwnChangeAnsweredAfterTheLease(t *testing.T) {
 		})
 	}
 }
+
+// An answer that comes after the lease has the master's size, which lacks what the mount has written since.
+func TestOwnWriteIsSeenAfterTheLease(t *testing.T) {
+	t.Parallel()
+	cl := newLeased(t, 1, false, nil, time.Second)
+	p := startProxy(t, cl.ClientAddr)
+	c := cl.connect(func(c *Config) { c.Masters, c.Intents = []string{p.ln.Addr().String()}, "" })
+	f, err := createIn(c, c.Root(), "old")
+	noError(t, err)
+	defer f.Close()
+	_, err = f.WriteAt(bg, []byte("dirty"), 0, WriteFlags{})
+	noError(t, err)
+
+	p.late.Lock()
+	var linked Node
+	done := make(chan error)
+	go func() {
+		var err error
+		linked, err = c.Link(bg, f.Ino(), c.Root(), "new")
+		done <- err
+	}()
+	eventually(t, "the lease has run out", func() bool { return !c.ses.Alive() })
+	p.late.Unlock()
+	if noError(t, <-done); linked.Attr.Size != 5 || linked.Attr.Nlink != 2 {
+		t.Errorf("the link has %s", showAttr(&linked.Attr))
+	}
+}
