@@ -543,14 +543,20 @@ func TestCopiesMadeAfterARestart(t *testing.T) {
 		}
 		write(servers, loc, "data") // which is in no list any more
 		a.finish(ino, loc, 4)
-		leased := make(chan wire.LeaseReply)
-		go func() { leased <- lease(t, a, ino) }()
+		var l wire.LeaseReply
+		leased := a.start(&wire.Lease{Ino: ino, Count: 1}, &l)
+		a.must(&wire.Ping{}, nil) // so the request waits at the master when the lists end
 		for _, s := range servers {
 			if err := s.conn.Call(t.Context(), &wire.Report{Last: true}, nil, nil); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if l := <-leased; len(l.Chunks) != 1 || l.Chunks[0].Chunk != loc.Chunk || len(l.Chunks[0].Replicas) == 0 {
+		if err := result(t, "the lease", leased); status.CodeOf(err) == status.NoServers {
+			l = lease(t, a, ino)
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		if len(l.Chunks) != 1 || l.Chunks[0].Chunk != loc.Chunk || len(l.Chunks[0].Replicas) == 0 {
 			t.Errorf("lease: %+v", l)
 		}
 	})
