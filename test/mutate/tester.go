@@ -94,7 +94,8 @@ func (t *tester) run(ctx context.Context, mutant string, tests []string) (*failu
 		}
 		c.Args = append(c.Args, arg)
 	}
-	c.Dir, c.Env, c.WaitDelay = tests[0], append(os.Environ(), selector+"="+mutant, "TMPDIR="+t.dir), time.Second
+	c.Dir, c.WaitDelay = tests[0], time.Second
+	c.Env = append(os.Environ(), selector+"="+mutant, "TMPDIR="+t.dir, "RAPID_NOFAILFILE=true")
 	out, err := c.CombinedOutput()
 	if err == nil || ctx.Err() != nil {
 		return nil, ctx.Err()
