@@ -105,6 +105,12 @@ func (s *State) blocks(slot uint32) uint64 {
 	end := uint64(0) // units in the last chunk, of which missing speaks as if it were whole
 	last := (n.size - 1) / chunk.Size
 	t := s.chunkTree(n)
+	s.nodes.ascend(&t, last+1, ^uint64(0), func(_ uint64, c uint32) bool { // stored has none of these
+		if pages, partly := s.filledOf(c); partly {
+			missing -= uint64(chunkPages - pages)
+		}
+		return true
+	})
 	if c := s.nodes.get(&t, last); c != 0 {
 		tail := n.size - last*chunk.Size
 		stored -= tail
