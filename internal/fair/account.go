@@ -9,6 +9,8 @@ const (
 	windowsMost = 500 * time.Millisecond
 	// WindowLife is how long after a payment its window is valid, and so how long the payer counts among the servers.
 	WindowLife = 2 * time.Second
+	// aloneLeast is for a server that has never learned its part. Were it the whole rate, each new one would add that.
+	aloneLeast = 250 * time.Millisecond
 )
 
 // Account is one server's part of a limit that holds for many servers together. The limit is one Bucket elsewhere, to
@@ -20,7 +22,7 @@ type Account[Flow comparable, Item any] struct {
 	Void func(Item) bool // reports whether a request will not be carried out; nil: none is
 
 	rate    uint64 // bytes a second
-	servers int    // that have paid lately
+	servers int    // that have paid lately; 0: not known
 	until   time.Duration
 
 	balance  int64 // paid, and not used
@@ -53,7 +55,7 @@ func (a *Account[Flow, Item]) Waiting() int64 { return a.waiting }
 
 // window is how far the balance may fall below 0.
 func (a *Account[Flow, Item]) window(now time.Duration) int64 {
-	if now >= a.until {
+	if now >= a.until || a.servers == 0 {
 		return 0
 	}
 	return int64(float64(a.rate) * min(windowMost, windowsMost/time.Duration(a.servers)).Seconds())
@@ -107,8 +109,8 @@ func (a *Account[Flow, Item]) Due(now time.Duration) (c Charge, ok bool) {
 		return c, false
 	}
 	need := int64(0)
-	if !a.queue.Empty() {
-		need = max(0, a.queue.Peek().bytes-window)
+	if !a.queue.Empty() && a.queue.Peek().bytes > window { // all of it, as the next window may be smaller
+		need = a.queue.Peek().bytes
 	}
 	a.paying, a.busy = max(0, need-a.balance), true
 	c, a.exempted = Charge{uint64(a.paying), a.exempted}, 0
@@ -121,10 +123,13 @@ func (a *Account[Flow, Item]) Paid(servers int, now time.Duration) {
 		a.servers = servers
 	}
 	a.balance, a.busy = a.balance+a.paying, false
-	a.servers, a.until = max(a.servers, 1), now+WindowLife
+	a.until = now + WindowLife
 }
 
 // Alone is how long a Charge takes while the Bucket cannot be reached: each server goes on with an equal part.
 func (a *Account[Flow, Item]) Alone(c Charge) time.Duration {
-	return timeFor(c.Bytes*uint64(max(a.servers, 1)), max(a.rate, 1))
+	if a.servers == 0 {
+		return max(timeFor(c.Bytes, max(a.rate, 1)), aloneLeast)
+	}
+	return timeFor(c.Bytes*uint64(a.servers), max(a.rate, 1))
 }

@@ -112,7 +112,7 @@ func (c *cluster) stream(flow, depth int, size int64) {
 // Whatever the number of servers and streams, any ten seconds have the limit within a tenth; within a fifth if the
 // bucket is away for one of them.
 func TestAccountsShareALimit(t *testing.T) {
-	for seed := range seeds.Of(t, 30) {
+	for seed := range seeds.Of(t, 30, 35, 280862086004746) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		rate, servers, streams := uint64(10e6)<<r.IntN(8), 1<<r.IntN(10), 1<<r.IntN(7)
 		c := &cluster{rand: r, bucket: Bucket{Rate: rate}, paid: map[int]time.Duration{}}
