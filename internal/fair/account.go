@@ -42,9 +42,10 @@ type priced[Item any] struct {
 // Charge is a payment: for Bucket.Take, and for Bucket.Overdraw.
 type Charge struct{ Bytes, Exempted uint64 }
 
-// Reset sets the rate, and forgets what is owed and the Charge under way. What waits stays.
+// Reset sets the rate, and forgets what is owed and the Charge under way. What waits stays, and the count of
+// servers, in case the next leader is slow to answer.
 func (a *Account[Flow, Item]) Reset(rate uint64) {
-	*a = Account[Flow, Item]{Void: a.Void, rate: rate, queue: a.queue, waiting: a.waiting}
+	*a = Account[Flow, Item]{Void: a.Void, rate: rate, servers: a.servers, queue: a.queue, waiting: a.waiting}
 }
 
 // Rate is the limit.

@@ -177,6 +177,19 @@ func TestExemptFlowIsPaidForLater(t *testing.T) {
 	}
 }
 
+func TestPartIsKeptForTheNextLeader(t *testing.T) {
+	var a Account[int, int]
+	a.Reset(1000)
+	if took := a.Alone(Charge{Bytes: 1}); took != aloneLeast {
+		t.Errorf("without a part it takes %v", took)
+	}
+	a.Paid(4, 0)
+	a.Reset(1000)
+	if took := a.Alone(Charge{Bytes: 1}); took != 4*time.Millisecond {
+		t.Errorf("with a quarter it takes %v", took)
+	}
+}
+
 func TestVoidRequestsCostNothing(t *testing.T) {
 	a := Account[int, string]{Void: func(item string) bool { return item == "void" }}
 	a.Reset(1000)
