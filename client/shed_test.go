@@ -2,10 +2,12 @@ package client
 
 import (
 	"errors"
+	"runtime"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
@@ -19,6 +21,26 @@ func pass(c *Client, ticks uint32) {
 	c.shedding.Lock()
 	defer c.shedding.Unlock()
 	c.giveBackSome(c.candidates((*node).idleCache), (*node).idleCache)
+}
+
+// TestOldNodeKeepsNoOthers: a successor keeps the Files that it has inherited, long after their nodes have gone.
+func TestOldNodeKeepsNoOthers(t *testing.T) {
+	c := new(Client)
+	c.table = newTable(c, 1000)
+	kept := c.table.get(1)
+	var later []weak.Pointer[node]
+	for last, ino := kept, inode.Ino(2); ino < 100; ino++ {
+		n := c.table.get(ino)
+		last.unpin()
+		c.table.removeEmpty([]*node{last})
+		last, later = n, append(later, weak.Make(n))
+	}
+	runtime.GC()
+	later = slices.DeleteFunc(later, func(p weak.Pointer[node]) bool { return p.Value() == nil })
+	if len(later) != 1 || c.table.size() != 1 {
+		t.Errorf("%d later nodes are in memory, and %d in the table", len(later), c.table.size())
+	}
+	runtime.KeepAlive(kept)
 }
 
 // TestIdleCacheGoesBack: what was listed goes back without a word to the kernel, whose TTLs are over. A file with pages

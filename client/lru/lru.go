@@ -24,7 +24,7 @@ func (o *List[T]) Front(e *T) {
 	}
 }
 
-// Unlink takes an element out.
+// Unlink takes an element out, and clears its links: whoever keeps it would else keep its neighbours, and in time theirs.
 func (o *List[T]) Unlink(e *T) {
 	l := o.Of(e)
 	if l.Newer != nil {
@@ -37,4 +37,5 @@ func (o *List[T]) Unlink(e *T) {
 	} else {
 		o.Oldest = l.Newer
 	}
+	*l = Links[T]{}
 }

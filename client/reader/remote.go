@@ -150,9 +150,10 @@ func (r *Reader) giveUpRemotes() {
 	s, now := &r.remotes, r.now()
 	var late []*Remote
 	s.mu.Lock()
-	for q := s.list.Oldest; q != nil; q = q.Newer {
-		if q.due <= now {
-			s.list.Unlink(q) // which leaves its own links
+	var next *Remote
+	for q := s.list.Oldest; q != nil; q = next {
+		if next = q.Newer; q.due <= now {
+			s.list.Unlink(q)
 			q.due, q.late = 0, true
 			late = append(late, q)
 		}
