@@ -30,7 +30,8 @@ func TestMirrorCommands(t *testing.T) {
 	// A loses its newest snapshot, as if it were set back.
 	const drop = `for s in $names; do varve snap release $P $s --as 'mirror site-b'; varve snap remove varve:/projects $s; done`
 	a.run(`[ $(ls $P/.snapshot | wc -l) -le 4 ]; rm $P/big; names=$(ls $P/.snapshot | tail -1); ` + drop)
-	b.run(`refused --rollback varve mirror sync $P; test -e $P/big; varve mirror sync $P --rollback; ls $P/.snapshot/*/big`)
+	b.run(`refused --rollback varve mirror sync $P; test -e $P/big; varve mirror sync $P --rollback > said
+		ls "$(sed -n 's/.* stays in \(.*\), until .*/\1/p' said)/big"`) // another snapshot expires about now
 	s.same(".")
 	a.run(`mv $P/d $P/e; names=$(ls $P/.snapshot); ` + drop)
 	b.run(`refused --anew varve mirror sync $P --rollback; varve mirror sync $P --anew`)
