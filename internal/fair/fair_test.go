@@ -44,9 +44,9 @@ func TestQueueAgainstList(t *testing.T) {
 	}
 }
 
-// readRandomly lets each flow keep so many reads in flight at a modelled hard disk for a minute, and returns how long
+// readRandomly lets each flow keep so many reads in flight at a modelled hard disk for some time, and returns how long
 // those took that began after the first second, sorted.
-func readRandomly(seed uint64, depths ...int) [][]time.Duration {
+func readRandomly(seed uint64, length time.Duration, depths ...int) [][]time.Duration {
 	type read struct {
 		flow  int
 		began time.Duration
@@ -67,7 +67,7 @@ func readRandomly(seed uint64, depths ...int) [][]time.Duration {
 		}
 	}
 	waits := make([][]time.Duration, len(depths))
-	for now < time.Minute {
+	for now < length {
 		now += time.Duration(drive.Start() * float64(time.Second))
 		done := reads[drive.Finish()]
 		if done.began > time.Second {
@@ -87,15 +87,16 @@ func readRandomly(seed uint64, depths ...int) [][]time.Duration {
 
 func TestLaneAtHardDisk(t *testing.T) {
 	for seed := range seeds.Of(t, 3) {
-		alone, light := readRandomly(seed, 1)[0], readRandomly(seed, 256, 1)[1]
+		// 9.2 % of the reads take longer than is allowed here. One minute has too few to tell that from a tenth.
+		alone, light := readRandomly(seed, time.Minute, 1)[0], readRandomly(seed, 20*time.Minute, 256, 1)[1]
 		if got, usual := light[len(light)*9/10], alone[len(alone)/2]; got > 5*usual {
 			t.Errorf("beside 256 reads a tenth of the reads take over %v, and alone %v", got, usual)
 		}
 		const full = 55 * 200 // reads of 5 ms each
-		if n := len(readRandomly(seed, 256)[0]); n < full {
+		if n := len(readRandomly(seed, time.Minute, 256)[0]); n < full {
 			t.Errorf("a flow alone gets %d reads, want %d", n, full)
 		}
-		if w := readRandomly(seed, 1024, 64); len(w[0])+len(w[1]) < full*4/5 || len(w[1]) < full*45/100 {
+		if w := readRandomly(seed, time.Minute, 1024, 64); len(w[0])+len(w[1]) < full*4/5 || len(w[1]) < full*45/100 {
 			t.Errorf("two heavy flows get %d and %d reads, want half of %d each", len(w[0]), len(w[1]), full)
 		}
 	}
