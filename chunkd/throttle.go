@@ -46,7 +46,8 @@ type account struct {
 	core        fair.Account[flow, heldRequest]
 	leader      *link.Conn
 	epoch       uint64
-	resets      int // so that the answer to an older charge does not count
+	resets      int  // so that the answer to an older charge does not count
+	booked      bool // the leader has taken the charge under way
 	exempt      []uint64
 	exemptUntil time.Duration
 }
@@ -114,13 +115,15 @@ func (t *throttle) exempt(r *link.Request) {
 	}
 }
 
-// reset follows a new list. Another leader knows of no payment, so it could not end a wait for it.
+// reset follows a new list. Another leader knows of no payment, so it could not end a wait for it. The same one on a new
+// connection must not get a charge twice, nor miss one.
 func (a *account) reset(leader *link.Conn, epoch, rate uint64) {
 	a.mu.Lock()
-	if leader != a.leader || epoch != a.epoch || rate != a.core.Rate() {
-		a.leader, a.epoch, a.resets = leader, epoch, a.resets+1
+	if leader != a.leader && !a.booked || epoch != a.epoch || rate != a.core.Rate() {
+		a.epoch, a.resets, a.booked = epoch, a.resets+1, false
 		a.core.Reset(rate)
 	}
+	a.leader = leader
 	a.settle()
 }
 
@@ -176,10 +179,16 @@ func (a *account) pay(leader *link.Conn, c fair.Charge, alone time.Duration, res
 	reply := new(wire.ChargeReply)
 	if leader.Call(ctx, &wire.Charge{Key: a.key, Write: a.write, Bytes: c.Bytes, Exempted: c.Exempted}, nil, reply) != nil {
 		reply = &wire.ChargeReply{Wait: int64(alone - time.Since(began))}
+	} else {
+		a.mu.Lock()
+		a.booked = a.booked || a.resets == resets
+		a.mu.Unlock()
 	}
 	time.AfterFunc(time.Duration(reply.Wait), func() {
 		if a.mu.Lock(); a.resets == resets {
+			a.booked = false
 			a.core.Paid(int(reply.Servers), time.Since(processStart))
+			time.AfterFunc(fair.WindowLife, func() { a.mu.Lock(); a.settle() })
 		}
 		a.settle()
 	})

@@ -118,7 +118,8 @@ func (a *Account[Flow, Item]) Due(now time.Duration) (c Charge, ok bool) {
 	return c, true
 }
 
-// Paid ends a Charge. So many servers use the limit; 0: that is not known.
+// Paid ends a Charge. So many servers use the limit; 0: that is not known. Due must be asked again after WindowLife:
+// a server that streams have left still owes what they used of its window.
 func (a *Account[Flow, Item]) Paid(servers int, now time.Duration) {
 	if servers > 0 {
 		a.servers = servers

@@ -47,9 +47,21 @@ type cluster struct {
 	accounts []Account[int, func()]
 	paid     map[int]time.Duration // by server
 	lost     [2]time.Duration      // from and until when the bucket cannot be reached
-	served   [40]int64             // by second
+	outage   outage
+	booked   []bool    // by server: the bucket has its charge
+	resets   []int     // by server
+	served   [40]int64 // by second
 	charges  int
 }
+
+// outage is why the bucket cannot be reached.
+type outage string
+
+const (
+	stalled     outage = "the leader stalls"      // it gets the charges late
+	reconnected outage = "the connections break"  // the charges are lost
+	replaced    outage = "the leader is replaced" // so is the bucket
+)
 
 type event struct {
 	at time.Duration
@@ -70,20 +82,47 @@ func (c *cluster) settle(server int) {
 	if !ok {
 		return
 	}
-	wait, servers := a.Alone(charge), 0
+	wait, servers, resets := a.Alone(charge), 0, c.resets[server]
 	if c.now < c.lost[0] || c.now >= c.lost[1] {
-		wait = c.bucket.Take(charge.Bytes, c.now)
-		c.paid[server], c.charges = c.now+wait+WindowLife, c.charges+1
-		for _, until := range c.paid {
-			if until > c.now {
-				servers++
-			}
-		}
+		wait, servers = c.charge(server, charge)
+		c.booked[server] = true
+	} else if c.outage == stalled {
+		c.after(c.lost[1]-c.now, func() { c.charge(server, charge) })
 	}
 	c.after(wait+time.Duration(c.rand.Int64N(2e6)), func() {
-		a.Paid(servers, c.now)
+		if resets == c.resets[server] {
+			c.booked[server] = false
+			a.Paid(servers, c.now)
+			c.after(WindowLife, func() { c.settle(server) })
+		}
 		c.settle(server)
 	})
+}
+
+// charge is the leader's part.
+func (c *cluster) charge(server int, charge Charge) (wait time.Duration, servers int) {
+	wait = c.bucket.Take(charge.Bytes, c.now)
+	c.paid[server], c.charges = c.now+wait+WindowLife, c.charges+1
+	for _, until := range c.paid {
+		if until > c.now {
+			servers++
+		}
+	}
+	return wait, servers
+}
+
+// connect has the leader tell all servers the limit on new connections.
+func (c *cluster) connect() {
+	if c.outage == replaced {
+		c.bucket, c.paid = Bucket{Rate: c.bucket.Rate}, map[int]time.Duration{}
+	}
+	for i := range c.accounts {
+		if c.outage == replaced || !c.booked[i] {
+			c.booked[i], c.resets[i] = false, c.resets[i]+1
+			c.accounts[i].Reset(c.bucket.Rate)
+		}
+		c.settle(i)
+	}
 }
 
 func (c *cluster) stream(flow, depth int, size int64) {
@@ -112,41 +151,48 @@ func (c *cluster) stream(flow, depth int, size int64) {
 // Whatever the number of servers and streams, any ten seconds have the limit within a tenth; within a fifth if the
 // bucket is away for one of them.
 func TestAccountsShareALimit(t *testing.T) {
-	for seed := range seeds.Of(t, 30, 35, 280862086004746) {
-		r := rand.New(rand.NewPCG(seed, 0))
-		rate, servers, streams := uint64(10e6)<<r.IntN(8), 1<<r.IntN(10), 1<<r.IntN(7)
-		c := &cluster{rand: r, bucket: Bucket{Rate: rate}, paid: map[int]time.Duration{}}
-		c.accounts, c.lost = make([]Account[int, func()], servers), [2]time.Duration{20 * time.Second, 21 * time.Second}
-		for i := range c.accounts {
-			c.accounts[i].Reset(rate)
+	for seed := range seeds.Of(t, 30, 35, 280862086004746, 1886172280258688) {
+		for _, why := range []outage{stalled, reconnected, replaced} {
+			shareALimit(t, seed, why)
 		}
-		for flow := range streams {
-			c.stream(flow, 16, 1<<20>>r.IntN(3))
+	}
+}
+
+func shareALimit(t *testing.T, seed uint64, why outage) {
+	r := rand.New(rand.NewPCG(seed, 0))
+	rate, servers, streams := uint64(10e6)<<r.IntN(8), 1<<r.IntN(10), 1<<r.IntN(7)
+	c := &cluster{rand: r, outage: why, bucket: Bucket{Rate: rate}, paid: map[int]time.Duration{}}
+	c.accounts, c.lost = make([]Account[int, func()], servers), [2]time.Duration{20 * time.Second, 21 * time.Second}
+	c.booked, c.resets = make([]bool, servers), make([]int, servers)
+	if c.connect(); why != stalled {
+		c.after(c.lost[1], c.connect)
+	}
+	for flow := range streams {
+		c.stream(flow, 16, 1<<20>>r.IntN(3))
+	}
+	for {
+		e := c.events[len(c.events)-1]
+		if c.now, c.events = e.at, c.events[:len(c.events)-1]; c.now >= time.Duration(len(c.served))*time.Second {
+			break
 		}
-		for {
-			e := c.events[len(c.events)-1]
-			if c.now, c.events = e.at, c.events[:len(c.events)-1]; c.now >= time.Duration(len(c.served))*time.Second {
-				break
-			}
-			e.do()
+		e.do()
+	}
+	for from := range len(c.served) - 9 {
+		var sum int64
+		for _, n := range c.served[from : from+10] {
+			sum += n
 		}
-		for from := range len(c.served) - 9 {
-			var sum int64
-			for _, n := range c.served[from : from+10] {
-				sum += n
-			}
-			off := 0.1
-			if from > 10 && from <= 21 {
-				off = 0.2
-			}
-			if part := float64(sum) / 10 / float64(rate); math.Abs(part-1) > off {
-				t.Fatalf("%d streams on %d servers get %.2f of %d bytes a second from second %d on",
-					streams, servers, part, rate, from)
-			}
+		off := 0.1
+		if from > 10 && from <= 21 {
+			off = 0.2
 		}
-		if most := len(c.served) * (400 + 4*servers); c.charges > most {
-			t.Errorf("%d servers have paid %d times, want %d at most", servers, c.charges, most)
+		if part := float64(sum) / 10 / float64(rate); math.Abs(part-1) > off {
+			t.Fatalf("%s: %d streams on %d servers get %.2f of %d bytes a second from second %d on",
+				why, streams, servers, part, rate, from)
 		}
+	}
+	if most := len(c.served) * (400 + 4*servers); c.charges > most {
+		t.Errorf("%d servers have paid %d times, want %d at most", servers, c.charges, most)
 	}
 }
 
