@@ -116,12 +116,14 @@ func (t *throttle) exempt(r *link.Request) {
 }
 
 // reset follows a new list. Another leader knows of no payment, so it could not end a wait for it. The same one on a new
-// connection must not get a charge twice, nor miss one.
+// connection is not charged again for what it has answered.
 func (a *account) reset(leader *link.Conn, epoch, rate uint64) {
 	a.mu.Lock()
 	if leader != a.leader && !a.booked || epoch != a.epoch || rate != a.core.Rate() {
 		a.epoch, a.resets, a.booked = epoch, a.resets+1, false
 		a.core.Reset(rate)
+	} else if leader != a.leader {
+		go a.charge(leader, fair.Charge{}) // it tells only the connections that have paid who is exempt
 	}
 	a.leader = leader
 	a.settle()
@@ -171,13 +173,22 @@ func (a *account) settle() {
 	}
 }
 
-// pay makes a charge, and ends it when the leader says, or without an answer after the time alone.
-func (a *account) pay(leader *link.Conn, c fair.Charge, alone time.Duration, resets int) {
-	began := time.Now()
+// charge returns the leader's answer; nil: there is none in time.
+func (a *account) charge(leader *link.Conn, c fair.Charge) *wire.ChargeReply {
 	ctx, cancel := context.WithTimeout(context.Background(), chargePatience)
 	defer cancel()
 	reply := new(wire.ChargeReply)
 	if leader.Call(ctx, &wire.Charge{Key: a.key, Write: a.write, Bytes: c.Bytes, Exempted: c.Exempted}, nil, reply) != nil {
+		return nil
+	}
+	return reply
+}
+
+// pay makes a charge, and ends it when the leader says, or without an answer after the time alone.
+func (a *account) pay(leader *link.Conn, c fair.Charge, alone time.Duration, resets int) {
+	began := time.Now()
+	reply := a.charge(leader, c)
+	if reply == nil {
 		reply = &wire.ChargeReply{Wait: int64(alone - time.Since(began))}
 	} else {
 		a.mu.Lock()

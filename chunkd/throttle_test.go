@@ -1,7 +1,8 @@
 package chunkd
 
 import (
-	"sync/atomic"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -9,9 +10,10 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// takeCharges starts a leader that has each charge wait so long.
-func takeCharges(t *testing.T, wait time.Duration) (paid *atomic.Uint64, dial func() *link.Conn) {
-	paid = new(atomic.Uint64)
+// dialLeader connects to a leader that has each charge wait so long. charges lists their bytes.
+func dialLeader(t *testing.T, wait time.Duration) (conn *link.Conn, charges func() []uint64) {
+	var mu sync.Mutex
+	var list []uint64
 	leader, err := link.Listen("127.0.0.1:0", link.Config{Key: testKey, Role: wire.RoleMaster, Log: testLog},
 		link.Only(link.HandlerFunc(func(_ *link.Conn, r *link.Request) {
 			defer r.Free()
@@ -19,51 +21,58 @@ func takeCharges(t *testing.T, wait time.Duration) (paid *atomic.Uint64, dial fu
 			if err := r.Decode(&c); err != nil {
 				t.Error(err)
 			}
-			paid.Add(c.Bytes)
+			mu.Lock()
+			defer mu.Unlock()
+			list = append(list, c.Bytes)
 			r.Reply(&wire.ChargeReply{Wait: int64(wait), Servers: 1}, nil, nil)
 		}), wire.RoleChunkd))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { leader.Close() })
-	return paid, func() *link.Conn {
-		cfg := link.Config{Key: testKey, Role: wire.RoleChunkd, Want: wire.RoleMaster, Log: testLog}
-		conn, err := link.Dial(bg, "tcp", leader.Addr().String(), cfg, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { conn.Close() })
-		return conn
+	cfg := link.Config{Key: testKey, Role: wire.RoleChunkd, Want: wire.RoleMaster, Log: testLog}
+	if conn, err = link.Dial(bg, "tcp", leader.Addr().String(), cfg, nil); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return conn, func() []uint64 {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(list)
 	}
 }
 
 // A stream that goes on to another server leaves no debt behind, however small.
 func TestIdleServerPaysWhatItOwes(t *testing.T) {
-	paid, dial := takeCharges(t, 0)
+	conn, charges := dialLeader(t, 0)
 	a, served := new(account), make(chan struct{})
-	a.reset(dial(), 1, 1e9)
+	a.reset(conn, 1, 1e9)
 	a.holds(flow{}, 1000, heldRequest{resume: func() { close(served) }})
 	<-served
 	a.owe(flow{}, 500)
-	eventually(t, "both requests are paid", func() bool { return paid.Load() == 1500 })
+	eventually(t, "both requests are paid", func() bool { return slices.Equal(charges(), []uint64{1000, 500}) })
 }
 
-// A charge is made again for another leader, and not for another connection.
+// A charge is made again for another leader. The same one gets an empty charge, by which it knows the new connection.
 func TestLeaderIsChargedOnce(t *testing.T) {
-	paid, dial := takeCharges(t, time.Hour)
+	conn, _ := dialLeader(t, time.Hour)
 	a := new(account)
-	booked := func() bool {
+	a.reset(conn, 1, 1e9)
+	eventually(t, "the leader has answered a charge in time", func() bool {
 		a.mu.Lock()
-		defer a.mu.Unlock()
-		return a.booked
-	}
-	a.reset(dial(), 1, 1e9)
-	a.owe(flow{}, 1000)
-	for i, step := range []struct{ epoch, paid uint64 }{{1, 1000}, {2, 2000}} {
-		eventually(t, "the leader has answered", booked)
-		a.reset(dial(), step.epoch, 1e9)
-		if eventually(t, "the leader has answered", booked); paid.Load() != step.paid {
-			t.Fatalf("after connection %d, %d bytes are paid, want %d", i+2, paid.Load(), step.paid)
+		booked, idle := a.booked, a.core.Waiting() == 0
+		a.mu.Unlock()
+		if idle {
+			a.owe(flow{}, 1000)
+		}
+		return booked
+	})
+	for _, step := range []struct{ epoch, bytes uint64 }{{1, 0}, {2, 1000}} {
+		conn, charges := dialLeader(t, time.Hour)
+		a.reset(conn, step.epoch, 1e9)
+		eventually(t, "the new connection has a charge", func() bool { return len(charges()) > 0 })
+		if got := charges(); !slices.Equal(got, []uint64{step.bytes}) {
+			t.Errorf("the leader of epoch %d is charged %v, want %d", step.epoch, got, step.bytes)
 		}
 	}
 }
