@@ -51,6 +51,9 @@ func (x *streaming) restart() {
 	for _, s := range x.servers {
 		s.register(x.master)
 	}
+	// No chunkserver has the overlay, so the master recalls W at its next tick. A real mount would commit first.
+	ended := x.t.Context().Done()
+	x.set(func() { x.before = func(wire.RecallItem) { <-ended } })
 	next, err := x.again(x.master, wire.Held{Ino: x.ino, Rights: inode.R | inode.W})
 	if err != nil {
 		x.t.Fatal(err)
