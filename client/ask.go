@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"strings"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
@@ -23,7 +24,11 @@ func (c *Client) AskRequiring(
 			return nil, err
 		}
 	}
-	c.tellAsync(ctx) // removals for the trash; names and modes of the directories above
+	if !strings.HasPrefix(what, "trash") { // as wire.AskTrashList
+		c.tellAsync(ctx) // names and modes of the directories above
+	} else if err := c.awaitRemovals(ctx); err != nil {
+		return nil, err
+	}
 	var reply wire.AdminReply
 	err = c.ses.Do(c.ses.Requiring(ctx, needs, refusal), &wire.Admin{What: what, Args: args}, &reply, nil)
 	return reply.JSON, err

@@ -214,7 +214,9 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 	bin := d.n.inTrash()
 	d.n.mu.Unlock()
 	if bin {
-		d.c.tellAsync(ctx)
+		if err := d.c.awaitRemovals(ctx); err != nil {
+			return err
+		}
 	}
 	var reply wire.ReadDirReply
 	req := &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage, Ahead: d.ahead}

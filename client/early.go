@@ -296,6 +296,18 @@ func (e *early) noted(list []int) {
 	}
 }
 
+// discarding returns a function that reports whether one of the changes so far has yet to put a name into the trash.
+func (e *early) discarding() func() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	latest := e.queue.Latest()
+	return func() bool {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		return e.queue.Discarding(latest)
+	}
+}
+
 // progress counts the early changes that are over, and those that are not.
 func (e *early) progress() (ended, open uint64) {
 	e.mu.Lock()

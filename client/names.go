@@ -40,7 +40,9 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	changes, bin := p.directory().changes, p.inTrash()
 	p.mu.Unlock()
 	if bin {
-		c.tellAsync(ctx)
+		if err := c.awaitRemovals(ctx); err != nil {
+			return Node{}, err
+		}
 	}
 	err := c.ses.Do(ctx, &wire.Lookup{Parent: parent, Name: name}, &reply, func(k *session.Call, err error) {
 		if err == nil {

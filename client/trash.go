@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -57,7 +58,29 @@ func (c *Client) isTrash(dir inode.Ino, name string) bool {
 	return name == inode.TrashName && dir == c.Root()
 }
 
-// tellPatience is how long somebody who looks into the trash waits for what was removed here to get there.
+// awaitRemovals is tellAsync for a look into the trash. For removals it waits through a failover: a question that went
+// with one to the next leader could overtake it.
+func (c *Client) awaitRemovals(ctx context.Context) error {
+	if t := c.cfg.Timeout; t > 0 {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeout(ctx, t)
+		defer stop()
+	}
+	for pending, wait := c.early.discarding(), time.Millisecond; pending(); wait = min(wait+wait/8, drainLongest) {
+		c.early.push()
+		switch {
+		case c.sleep(ctx, wait):
+		case ctx.Err() != nil:
+			return caller.Error(ctx)
+		default:
+			return caller.Ended(c.ctx)
+		}
+	}
+	c.tellAsync(ctx)
+	return nil
+}
+
+// tellPatience is how long a question waits for the other changes of this mount.
 const tellPatience = 2 * time.Second
 
 // tellAsync waits until the master knows the changes that were made early until now, but no longer than for a moment:

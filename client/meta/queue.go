@@ -101,6 +101,12 @@ const Most = 4096
 // Ready says whether another change can be made before the master knows of it.
 func (q *Queue[C]) Ready() bool { return q.open < Most && q.Log.room() }
 
+// Latest is the place of the last change so far.
+func (q *Queue[C]) Latest() uint64 { return q.places }
+
+// Discarding reports whether a change up to a place may put a name into the trash, and has no answer yet.
+func (q *Queue[C]) Discarding(upTo uint64) bool { return len(q.discards) > 0 && q.discards[0] <= upTo }
+
 // Open is the number of changes that are not over, without those whose callers wait.
 func (q *Queue[C]) Open() int { return q.open }
 
