@@ -29,7 +29,7 @@ func dialLeader(t *testing.T, wait time.Duration) (conn *link.Conn, charges func
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { leader.Close() })
+	t.Cleanup(func() { _ = leader.Close() })
 	cfg := link.Config{Key: testKey, Role: wire.RoleChunkd, Want: wire.RoleMaster, Log: testLog}
 	if conn, err = link.Dial(bg, "tcp", leader.Addr().String(), cfg, nil); err != nil {
 		t.Fatal(err)
