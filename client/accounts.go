@@ -140,18 +140,24 @@ func (b *accounts) borrow(ctx context.Context, a *account, need inode.Usage, pat
 	if short != nil {
 		short()
 	}
-	until, told := b.c.now()+int64(patience), false
-	for wait := time.Millisecond; ; wait = min(2*wait, quotaAgain) {
+	var until int64
+	var opens uint64
+	for wait, told := time.Millisecond, false; ; wait = min(2*wait, quotaAgain) {
 		err := b.ask(ctx, a, wire.Borrow{Need: need})
+		if now := b.c.ses.Opens(); now != opens { // a failover uses up no patience
+			opens, until = now, b.c.now()+int64(patience)
+		}
 		switch {
 		case err == nil:
 			return nil
 		case status.CodeOf(err) == status.QuotaExceeded && !told:
 			told = true
-			b.c.tellAsync(ctx) // they make room
+			if err := b.c.tellAsync(ctx); err != nil { // removals make room
+				return err
+			}
 		case status.CodeOf(err) != status.Busy:
 			return err
-		case b.c.now() > until:
+		case b.c.now() >= until:
 			return status.QuotaExceeded
 		case !b.c.sleep(ctx, wait):
 			return caller.Error(ctx)

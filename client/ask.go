@@ -24,9 +24,11 @@ func (c *Client) AskRequiring(
 			return nil, err
 		}
 	}
-	if !strings.HasPrefix(what, "trash") { // as wire.AskTrashList
-		c.tellAsync(ctx) // names and modes of the directories above
-	} else if err := c.awaitRemovals(ctx); err != nil {
+	await := c.tellAsync                  // names and modes of the directories above
+	if strings.HasPrefix(what, "trash") { // as wire.AskTrashList
+		await = c.awaitRemovals
+	}
+	if err := await(ctx); err != nil {
 		return nil, err
 	}
 	var reply wire.AdminReply

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/wire"
@@ -56,4 +57,92 @@ func TestTrashQuestionStaysBehindRemovalInAnOutage(t *testing.T) {
 	if got := <-answer; !strings.Contains(got, "gone") {
 		t.Errorf("the trash has %s", got)
 	}
+}
+
+// A tool, or a write that needs the room of a removed file, must not reach the next leader together with the change.
+func TestOutageUsesUpNoPatience(t *testing.T) {
+	t.Parallel()
+	cl := newLeased(t, 1, false, nil, time.Hour)
+	c := cl.connect(nil)
+	ctx, stop := context.WithTimeout(bg, latency.Hang)
+	defer stop()
+	top := alone(t, c, "top")
+	noError(t, c.early.drain(ctx))
+	cl.StopMaster()
+	defer holdChange(c, top)()
+	told := make(chan error, 1)
+	go func() { told <- c.tellAsync(ctx) }()
+	time.Sleep(tellPatience + time.Second)
+	back := c.now()
+	cl.StartMaster()
+	noError(t, <-told) // the change may wait for a mount that waits for the caller
+	if waited := time.Duration(c.now() - back); waited < tellPatience {
+		t.Errorf("the next leader had %v for the change", waited)
+	}
+}
+
+func TestLaterChangesDoNotCountForAnOpenOne(t *testing.T) {
+	c := startCluster(t, 1, false).connect(nil)
+	ctx, stop := context.WithTimeout(bg, latency.Hang)
+	defer stop()
+	top := alone(t, c, "top")
+	noError(t, c.early.drain(ctx))
+	defer holdChange(c, top)()
+	began, told := c.now(), make(chan error, 1)
+	go func() { told <- c.tellAsync(ctx) }()
+	before, _ := c.early.progress()
+	for i := 0; len(told) == 0; i++ {
+		mkdir(t, c, top, fmt.Sprint(i))
+		time.Sleep(20 * time.Millisecond)
+	}
+	noError(t, <-told)
+	noError(t, ctx.Err())
+	after, open := c.early.progress()
+	if waited := time.Duration(c.now() - began); waited < tellPatience || after+open == before+1 {
+		t.Errorf("it has waited for %v, while %d later changes ended", waited, after-before)
+	}
+}
+
+// A new leader that waits for a missing mount holds changes back, and answers questions.
+func TestToolStaysBehindChangeInGracePeriod(t *testing.T) {
+	t.Parallel()
+	cl := newLeased(t, 1, false, nil, 4*tellPatience)
+	p := startProxy(t, cl.ClientAddr)
+	c := cl.connect(nil)
+	ctx, stop := context.WithTimeout(bg, latency.Hang)
+	defer stop()
+	top := alone(t, c, "top")
+	middle := mkdir(t, c, top, "old")
+	inner := mkdir(t, c, middle, "inner")
+	noError(t, c.early.drain(ctx))
+	cl.connect(func(c *Config) { c.Masters = []string{p.ln.Addr().String()} }) // so new that it may hold anything
+	p.part(true)
+	defer p.heal()
+	cl.StopMaster()
+	renamed := make(chan error, 1)
+	go func() { renamed <- c.Rename(ctx, top, "old", top, "new", 0) }()
+	select {
+	case err := <-renamed:
+		noError(t, err)
+	case <-time.After(4 * tellPatience):
+		cl.StartMaster()
+		t.Skip("the machine has stalled, and the lease has run out before the rename")
+	}
+	cl.StartMaster()
+	paths, err := c.Ask(ctx, inner, wire.AskPaths, fmt.Appendf(nil, `{"ino":%d}`, inner))
+	if err != nil || !strings.Contains(string(paths), "new/inner") {
+		t.Errorf("the paths are %s, %v", paths, err)
+	}
+}
+
+// holdChange puts a change in flight that no master gets. Nothing else may be in line.
+func holdChange(c *Client, dir inode.Ino) (answer func()) {
+	a := &change{install: func(*session.Call, error) {}}
+	a.Req = &wire.SetAttr{Ino: dir}
+	c.early.mu.Lock()
+	defer c.early.mu.Unlock()
+	c.early.queue.Add(a)
+	c.early.queue.Next()
+	c.early.queue.Next() // it has left
+	return func() { c.early.finish(a, nil, nil) }
 }

@@ -296,15 +296,15 @@ func (e *early) noted(list []int) {
 	}
 }
 
-// discarding returns a function that reports whether one of the changes so far has yet to put a name into the trash.
-func (e *early) discarding() func() bool {
+// sofar returns a function that asks the queue about the changes that were made until now.
+func (e *early) sofar(ask func(upTo uint64) bool) func() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	latest := e.queue.Latest()
 	return func() bool {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		return e.queue.Discarding(latest)
+		return ask(latest)
 	}
 }
 

@@ -1,10 +1,6 @@
 package client
 
 import (
-	"context"
-	"time"
-
-	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -56,44 +52,4 @@ func (n *node) forgo() {
 // isTrash says whether a name is that of the trash in the root of the mount, which the master alone knows.
 func (c *Client) isTrash(dir inode.Ino, name string) bool {
 	return name == inode.TrashName && dir == c.Root()
-}
-
-// awaitRemovals is tellAsync for a look into the trash. For removals it waits through a failover: a question that went
-// with one to the next leader could overtake it.
-func (c *Client) awaitRemovals(ctx context.Context) error {
-	if t := c.cfg.Timeout; t > 0 {
-		var stop context.CancelFunc
-		ctx, stop = context.WithTimeout(ctx, t)
-		defer stop()
-	}
-	for pending, wait := c.early.discarding(), time.Millisecond; pending(); wait = min(wait+wait/8, drainLongest) {
-		c.early.push()
-		switch {
-		case c.sleep(ctx, wait):
-		case ctx.Err() != nil:
-			return caller.Error(ctx)
-		default:
-			return caller.Ended(c.ctx)
-		}
-	}
-	c.tellAsync(ctx)
-	return nil
-}
-
-// tellPatience is how long a question waits for the other changes of this mount.
-const tellPatience = 2 * time.Second
-
-// tellAsync waits until the master knows the changes that were made early until now, but no longer than for a moment:
-// those of the last moment may be missing in what is seen then.
-func (c *Client) tellAsync(ctx context.Context) {
-	ctx, stop := context.WithTimeout(ctx, tellPatience)
-	defer stop()
-	ended, open := c.early.progress()
-	for mark, wait := ended+open, time.Millisecond; ended < mark; wait = min(wait+wait/8, drainLongest) {
-		c.early.push()
-		if !c.sleep(ctx, wait) {
-			return
-		}
-		ended, _ = c.early.progress()
-	}
 }

@@ -79,7 +79,7 @@ type Queue[C Change] struct {
 	held      bool
 	leaving   bool // the last one that Next has given may not be sent yet
 	places    uint64
-	open      int               // of those that were made already
+	open      []uint64          // the places of those that were made already, ascending
 	names     map[Name]int      // of them not answered, by name
 	slow      map[Name]int      // of them slow and in flight
 	inside    map[inode.Ino]int // of them in flight, by directory
@@ -99,16 +99,19 @@ func NewQueue[C Change]() *Queue[C] {
 const Most = 4096
 
 // Ready says whether another change can be made before the master knows of it.
-func (q *Queue[C]) Ready() bool { return q.open < Most && q.Log.room() }
+func (q *Queue[C]) Ready() bool { return len(q.open) < Most && q.Log.room() }
 
 // Latest is the place of the last change so far.
 func (q *Queue[C]) Latest() uint64 { return q.places }
+
+// Pending reports whether a change up to a place is not over, without those whose callers wait.
+func (q *Queue[C]) Pending(upTo uint64) bool { return len(q.open) > 0 && q.open[0] <= upTo }
 
 // Discarding reports whether a change up to a place may put a name into the trash, and has no answer yet.
 func (q *Queue[C]) Discarding(upTo uint64) bool { return len(q.discards) > 0 && q.discards[0] <= upTo }
 
 // Open is the number of changes that are not over, without those whose callers wait.
-func (q *Queue[C]) Open() int { return q.open }
+func (q *Queue[C]) Open() int { return len(q.open) }
 
 // Queued is the number of changes that were made already and wait to be sent.
 func (q *Queue[C]) Queued() int { return len(q.line) }
@@ -130,7 +133,7 @@ func (q *Queue[C]) Add(c C) {
 	}
 	o.intent = q.Log.Add(o.Req)
 	q.line = append(q.line, c)
-	q.open++
+	q.open = append(q.open, o.place)
 	if o.Discards {
 		q.discards = append(q.discards, o.place)
 	}
@@ -210,7 +213,7 @@ func (q *Queue[C]) blocked(o *Op) bool {
 }
 
 func (q *Queue[C]) behindDiscard(o *Op) bool {
-	return o.MovesDir && len(q.discards) > 0 && q.discards[0] < o.place
+	return o.MovesDir && q.Discarding(o.place-1)
 }
 
 // overtaking finds a free change that may be sent although the first one in line may not: another mount may wait
@@ -244,9 +247,7 @@ func (q *Queue[C]) depart(o *Op) {
 func (q *Queue[C]) Answer(o *Op) {
 	o.state = Answered
 	q.Log.Done(o.intent)
-	if i, ok := slices.BinarySearch(q.discards, o.place); ok {
-		q.discards = slices.Delete(q.discards, i, i+1)
-	}
+	q.discards = without(q.discards, o.place)
 	for _, n := range o.Names {
 		less(q.names, n)
 		less(q.inside, n.Dir)
@@ -259,11 +260,22 @@ func (q *Queue[C]) Answer(o *Op) {
 // End notes that a change is over.
 func (q *Queue[C]) End(o *Op) {
 	o.state = Over
-	q.open--
+	q.open = without(q.open, o.place)
 	if o.unsettled() {
 		for _, i := range o.Inodes {
 			less(q.unsettled, i)
 		}
+	}
+}
+
+func without(places []uint64, place uint64) []uint64 {
+	switch i, ok := slices.BinarySearch(places, place); {
+	case !ok:
+		return places
+	case i == 0 && len(places) > 1: // nothing has to move
+		return places[1:]
+	default:
+		return slices.Delete(places, i, i+1)
 	}
 }
 

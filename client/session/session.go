@@ -155,6 +155,9 @@ func (s *Session) ID() uint64 { return s.core.ID.Load() }
 // Epoch is the term of the master that leads.
 func (s *Session) Epoch() uint64 { return s.core.Epoch.Load() }
 
+// Opens grows with each attempt to open the session on a connection.
+func (s *Session) Opens() uint64 { return s.core.Tries.Load() }
+
 // Root is the inode of Config.Path.
 func (s *Session) Root() inode.Ino { return inode.Ino(s.core.Root.Load()) }
 
