@@ -2,9 +2,13 @@ package client
 
 import (
 	"context"
+	"maps"
 	"strings"
 
+	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -31,9 +35,44 @@ func (c *Client) AskRequiring(
 	if err := await(ctx); err != nil {
 		return nil, err
 	}
+	req, err := questionOf(what, args)
+	if err != nil {
+		return nil, err
+	}
 	var reply wire.AdminReply
-	err = c.ses.Do(c.ses.Requiring(ctx, needs, refusal), &wire.Admin{What: what, Args: args}, &reply, nil)
+	err = c.ses.Do(c.ses.Requiring(ctx, needs, refusal), req, &reply, nil)
 	return reply.JSON, err
+}
+
+// questionOf makes the message for a question. Those not listed can be repeated as they are.
+func questionOf(what string, args []byte) (wire.Message, error) {
+	switch what {
+	case wire.AskTrashRestore, wire.AskTrashRestoreSome, wire.AskTrashPurge, wire.AskTrashPurgeSome,
+		wire.AskCopyTree, wire.AskDropCopy, wire.AskShare, wire.AskEditClass, wire.AskRepair:
+		m := &onceQuestion{what: what}
+		if err := json.Unmarshal(args, &m.args); err != nil || m.args == nil {
+			return nil, status.Errorf(status.BadMessage, "the arguments of %q are not a JSON object", what)
+		}
+		return m, nil
+	}
+	return &wire.Admin{What: what, Args: args}, nil
+}
+
+// onceQuestion is sent as a wire.Admin, with wire.OnceArgs among its arguments.
+type onceQuestion struct {
+	wire.Once
+	what string
+	args map[string]json.RawMessage
+}
+
+func (*onceQuestion) Kind() wire.Kind         { return wire.KindAdmin }
+func (m *onceQuestion) Fields(c *codec.Codec) { m.admin().Fields(c) }
+
+func (m *onceQuestion) admin() *wire.Admin {
+	args := maps.Clone(m.args)
+	args["once"], _ = json.Marshal(m.Once) // two numbers
+	text, _ := json.Marshal(args)          // they have come from JSON
+	return &wire.Admin{What: m.what, Args: text}
 }
 
 // Cluster is the identity of the cluster, as its status shows it.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/conflict"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -53,6 +54,7 @@ type change struct {
 	heard bool // chunkservers were asked for news of copies
 
 	// For pipeline.Pending.
+	request  pipeline.Request // in place of s and once
 	loop     *loop
 	deferred []func()
 	deadline time.Time

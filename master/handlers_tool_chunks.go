@@ -79,7 +79,7 @@ func (l *loop) askRepair(q *request, args *wire.RepairArgs) {
 	case args.Scrub:
 		l.chunks.Salvage.Scrub(a.Ino, args.From, answerer[wire.RepairReply](l, q))
 	default:
-		l.chunks.Salvage.File(a.Ino, func(r *wire.RepairReply, err error) {
+		l.chunks.Salvage.File(a.Ino, q.once(), func(r *wire.RepairReply, err error) {
 			if args.Partial && status.CodeOf(err) == status.Again && r.Erased+r.Repaired > 0 {
 				r.Waits, err = err.Error(), nil
 			}

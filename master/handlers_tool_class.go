@@ -75,7 +75,7 @@ func (s *session) limitRoom(l *loop, c *wire.ClassInfo) {
 
 // askEditClass answers wire.AskEditClass.
 func (l *loop) askEditClass(q *request, args *wire.EditClassArgs) {
-	l.classes.Edit(l.caller(q, args.User), args, recordingAnswerer(l, q, func(c *wire.ClassInfo) wire.Event {
+	l.classes.Edit(l.caller(q, args.User), args, q.once(), recordingAnswerer(l, q, func(c *wire.ClassInfo) wire.Event {
 		return classes.Event(args, c)
 	}))
 }

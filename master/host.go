@@ -87,6 +87,8 @@ func (c *change) Abort(err error)      { c.loop.drop(c, err) }
 func (c *change) Active() bool         { return c.claim.Locked() }
 func (c *change) Defer(release func()) { c.deferred = append(c.deferred, release) }
 
+func (c *change) Remember(r pipeline.Request) { c.request = r }
+
 func (c *change) Deadline(first time.Time) time.Time {
 	if c.deadline.IsZero() {
 		c.deadline = first

@@ -147,7 +147,7 @@ func (l *loop) askCopyTree(q *request, args *wire.CopyArgs) {
 	if shown := q.s.shownDir(l.st, inode.Ino(args.Source)); shown.Snap() != 0 {
 		args.Source = uint64(shown)
 	}
-	l.snapshots.Take(args, q.check, answerer[wire.CopyReply](l, q))
+	l.snapshots.Take(args, q.once(), q.check, answerer[wire.CopyReply](l, q))
 }
 
 // askCompare answers wire.AskCompare.
@@ -158,13 +158,14 @@ func (l *loop) askCompare(q *request, args *wire.CompareArgs) {
 
 // askDropCopy answers wire.AskDropCopy.
 func (l *loop) askDropCopy(q *request, args *wire.DropArgs) {
-	l.snapshots.Remove(l.caller(q, &args.Asker), args, answerer[wire.DropReply](l, q))
+	l.snapshots.Remove(l.caller(q, &args.Asker), args, q.once(), answerer[wire.DropReply](l, q))
 }
 
 // askShare answers wire.AskShare.
 func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 	l.snapshots.Share(&snapshot.ShareRequest{
 		Args:   args,
+		Once:   q.once(),
 		Answer: answerer[wire.ShareReply](l, q),
 		Check:  q.check,
 		Caller: func() *access.Caller { return l.caller(q, &args.Asker) },

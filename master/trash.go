@@ -118,7 +118,7 @@ func withTrash(h handler) handler {
 }
 
 func (l *loop) trashTool(q *request, user *wire.Asker) trashkeeper.Tool {
-	return trashkeeper.Tool{Session: sessionID(q.s), Caller: l.caller(q, user)}
+	return trashkeeper.Tool{Session: sessionID(q.s), Caller: l.caller(q, user), Request: q.once()}
 }
 
 func (l *loop) askTrashList(q *request, args wire.TrashListArgs) (*wire.TrashListReply, error) {

@@ -20,6 +20,12 @@ func (m *Admin) Fields(c *codec.Codec) {
 	}
 }
 
+// OnceArgs is what a mount adds to the arguments of a question that must not be executed twice. It sends the question
+// again if the answer is lost. Earlier masters pass over this.
+type OnceArgs struct {
+	Once Once `json:"once"`
+}
+
 // AdminReply is the answer in JSON.
 type AdminReply struct{ JSON []byte }
 

@@ -116,6 +116,9 @@ func (s *Session) waitsFor(req wire.Message) *metrics.Counter {
 	defer s.mu.Unlock()
 	c := s.waits[req.Kind()]
 	if c == nil {
+		if req.Kind() == wire.KindAdmin { // which several types have
+			req = &wire.Admin{}
+		}
 		c = s.cfg.Link.Metrics.GetOrCreateCounter(`varve_client_program_waits_total{for="` + strings.TrimPrefix(fmt.Sprintf("%T", req), "*wire.") + `"}`)
 		s.waits[req.Kind()] = c
 	}

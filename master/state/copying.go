@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
@@ -392,6 +394,25 @@ func (o *SnapshotEnd) apply(s *State, e *Entry, r *Result) {
 	}
 	c.giveQuotas(s)
 	c.close(s, r)
+	if c.leftOut > 0 {
+		s.incomplete = append(s.incomplete[max(len(s.incomplete)-incompleteKept, 0):], incompleteCopy{c.op.Time, c.leftOut})
+	}
+}
+
+// incompleteCopy is kept for a tool whose answer is lost with the leader, until incompleteKept others have followed.
+type incompleteCopy struct {
+	time    int64
+	leftOut uint64
+}
+
+const incompleteKept = 64
+
+// LeftOut is Copying.LeftOut of a snapshot that was linked a moment ago, by its Time.
+func LeftOut(s *State, time int64) uint64 {
+	if i := slices.IndexFunc(s.incomplete, func(c incompleteCopy) bool { return c.time == time }); i >= 0 {
+		return s.incomplete[i].leftOut
+	}
+	return 0
 }
 
 // close ends it.

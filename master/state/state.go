@@ -62,7 +62,8 @@ type State struct {
 	missing     map[uint32]uint64              // inode slot -> pages that are not filled in its chunks, summed up from filled
 	extraInodes map[uint32]uint64              // by inode slot; see footprint.go
 	leased      leaseIndex
-	copying     *copying // a snapshot that is being made, nil: there is none
+	incomplete  []incompleteCopy // the latest; in no image
+	copying     *copying         // a snapshot that is being made, nil: there is none
 }
 
 // header is the part of a State that is a handful of numbers.
@@ -166,6 +167,13 @@ func (s *State) Replied(session, seq uint64) (Result, bool) {
 		return Result{}, false
 	}
 	return old.result(), true
+}
+
+// CanRemember reports whether an entry that is logged now with a request's ID will be executed. A request that takes
+// long is given up when its session has made maxReplies others; half of them may be on their way.
+func CanRemember(s *State, session, seq uint64) bool {
+	ses := s.session(session)
+	return ses != nil && seq > ses.floor && len(ses.replies) < maxReplies/2
 }
 
 // LastAbout reports whether a request is remembered, and no later one of its session about the same inode was executed.

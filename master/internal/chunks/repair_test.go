@@ -7,6 +7,8 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -103,7 +105,8 @@ func TestForgetAndSalvage(t *testing.T) {
 		})
 	}
 	salvage := func() (*wire.RepairReply, error) {
-		return await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, done) })
+		once := pipeline.Request{Session: pipelinetest.Session, Seq: 1}
+		return await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, once, done) })
 	}
 	_, err := forget(true)
 	wantCode(t, "forget a connected chunkserver", err, status.Busy)
@@ -128,6 +131,8 @@ func TestForgetAndSalvage(t *testing.T) {
 	if reply, err := salvage(); err != nil || reply.Erased != 1 || len(c.Replicas.Locate(Mount{}, ino, 0, 1)) != 0 {
 		t.Errorf("salvage: %+v, %v", reply, err)
 	}
+	_, err = salvage()
+	wantCode(t, "the same request again, which must not say that nothing was erased", err, status.IO)
 }
 
 // A chunk that a chunkserver has yet to report to a new leader is not called lost for good.

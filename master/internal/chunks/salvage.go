@@ -33,9 +33,12 @@ type Salvage struct {
 
 // File salvages a file, one chunk after the other. The caller has checked that the user may. With an error, done gets
 // what was changed before it.
-func (s *Salvage) File(ino inode.Ino, done func(*wire.RepairReply, error)) {
+func (s *Salvage) File(ino inode.Ino, once pipeline.Request, done func(*wire.RepairReply, error)) {
 	j := &salvageJob{Salvage: s, ino: ino, done: done}
+	_, repeated := once.Executed(s.host.State())
 	switch err := j.find(); {
+	case repeated:
+		j.fail(errUncounted)
 	case err != nil:
 		j.fail(err)
 	case len(j.lost) == 0:
@@ -43,8 +46,31 @@ func (s *Salvage) File(ino inode.Ino, done func(*wire.RepairReply, error)) {
 	case s.adopter.Searching():
 		j.fail(status.Errorf(status.Again, "the master still searches the unknown chunks for those that files lack; nothing was changed"))
 	default:
-		s.orders.poll(j.next) // a disk may have come back since the last heartbeat
+		j.begin(once)
 	}
+}
+
+// errUncounted keeps a repeated request from saying that nothing was erased.
+var errUncounted = status.Errorf(status.IO, "an answer of the master was lost, and chunks may have been erased or set back; "+
+	"take the file as damaged, and run the command again for the rest")
+
+// begin has the request remembered before anything is changed, with an entry that changes nothing.
+func (j *salvageJob) begin(once pipeline.Request) {
+	work := func() { j.orders.poll(j.next) } // a disk may have come back since the last heartbeat
+	if once.Seq == 0 {
+		work()
+		return
+	}
+	once.Log(j.host, &state.Nop{}, func(res state.Result, err error) {
+		switch {
+		case err != nil:
+			j.fail(err)
+		case res.Repeat:
+			j.fail(errUncounted)
+		default:
+			work()
+		}
+	})
 }
 
 // Scrub answers wire.RepairArgs.Scrub. The master knows of a bad block only if it was read since its chunkserver started.

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -252,7 +253,7 @@ func TestUnwrittenOverlayOfAnEarlierLeaderIsPreempted(t *testing.T) {
 }
 
 func (c *cluster) salvage(ino inode.Ino) (*wire.RepairReply, error) {
-	return await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, done) })
+	return await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, pipeline.Request{}, done) })
 }
 
 func TestSalvageOfCodedChunks(t *testing.T) {

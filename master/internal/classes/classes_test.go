@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -58,7 +59,7 @@ func newFixture(t *testing.T) fixture {
 func ptr[T any](v T) *T { return &v }
 
 func (f fixture) try(args wire.EditClassArgs) (info *wire.ClassInfo, err error) {
-	f.Edit(&access.Caller{}, &args, func(i *wire.ClassInfo, e error) { info, err = i, e })
+	f.Edit(&access.Caller{}, &args, pipeline.Request{}, func(i *wire.ClassInfo, e error) { info, err = i, e })
 	f.Run()
 	return info, err
 }
@@ -154,7 +155,7 @@ func TestRefusedEdits(t *testing.T) {
 	}
 	for _, who := range []access.Caller{{Actor: access.Actor{Cred: inode.Cred{Uid: 5}}}, {Actor: access.Actor{Dropped: access.CapSysAdmin}}, {Root: f.At("d")}} {
 		args, err := create("a", "2"), error(nil)
-		f.Edit(&who, &args, func(_ *wire.ClassInfo, e error) { err = e })
+		f.Edit(&who, &args, pipeline.Request{}, func(_ *wire.ClassInfo, e error) { err = e })
 		if status.CodeOf(err) != status.Perm {
 			t.Errorf("%+v: %v", who, err)
 		}
@@ -166,7 +167,7 @@ func TestEditsTakeTurns(t *testing.T) {
 	f, codes := newFixture(t), map[status.Code]int{}
 	for i := range 247 {
 		args := create(fmt.Sprint("c", i), "2")
-		f.Edit(&access.Caller{}, &args, func(_ *wire.ClassInfo, err error) { codes[status.CodeOf(err)]++ })
+		f.Edit(&access.Caller{}, &args, pipeline.Request{}, func(_ *wire.ClassInfo, err error) { codes[status.CodeOf(err)]++ })
 	}
 	f.Run()
 	if n := len(f.table.Named()); n != 246 || codes[status.OK] != 246 || codes[status.NoSpace] != 1 {

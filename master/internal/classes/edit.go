@@ -1,6 +1,7 @@
 package classes
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"strings"
@@ -32,14 +33,14 @@ func MayUse(who *access.Caller, list ...*state.StorageClass) error {
 func ownsCluster(who *access.Caller) bool { return IsAdmin(who) && who.Top() == inode.Root }
 
 // Edit answers wire.AskEditClass. The table is that of the whole cluster, so root on a mount of a part may not.
-func (m *Manager) Edit(who *access.Caller, args *wire.EditClassArgs, answer func(*wire.ClassInfo, error)) {
+func (m *Manager) Edit(who *access.Caller, args *wire.EditClassArgs, once pipeline.Request, answer func(*wire.ClassInfo, error)) {
 	if !ownsCluster(who) {
 		answer(nil, status.Errorf(status.Perm,
 			"classes are changed with the cluster key, or by root on a mount of the whole file system"))
 		return
 	}
 	m.edits = append(m.edits, func() {
-		m.edit(args, func(info *wire.ClassInfo, err error) {
+		m.edit(args, once, func(info *wire.ClassInfo, err error) {
 			answer(info, err)
 			if m.edits = m.edits[1:]; len(m.edits) > 0 {
 				m.host.Later(m.edits[0])
@@ -51,9 +52,17 @@ func (m *Manager) Edit(who *access.Caller, args *wire.EditClassArgs, answer func
 	}
 }
 
-func (m *Manager) edit(args *wire.EditClassArgs, answer func(*wire.ClassInfo, error)) {
+func (m *Manager) edit(args *wire.EditClassArgs, once pipeline.Request, answer func(*wire.ClassInfo, error)) {
+	if res, ok := once.Executed(m.st); ok {
+		info := wire.ClassInfo{Name: cmp.Or(args.To, args.Name)}
+		if c := m.table.Find(info.Name); c != nil {
+			info = m.info(c, m.use()[c.Number])
+		}
+		answer(&info, pipeline.Err(&res, nil))
+		return
+	}
 	if args.Action == wire.ClassRemove {
-		m.remove(args.Name, answer)
+		m.remove(args.Name, once, answer)
 		return
 	}
 	def, err := m.define(args)
@@ -65,7 +74,11 @@ func (m *Manager) edit(args *wire.EditClassArgs, answer func(*wire.ClassInfo, er
 		return
 	}
 	old := m.table.Get(def.Number)
-	m.host.Log(&state.SetClass{Def: def}, func(res state.Result, err error) {
+	once.Log(m.host, &state.SetClass{Def: def}, func(res state.Result, err error) {
+		if res.Repeat {
+			m.edit(args, once, answer)
+			return
+		}
 		if err := pipeline.Err(&res, err); err != nil {
 			answer(nil, err)
 			return
@@ -189,13 +202,13 @@ func (m *Manager) findNamed(name string) (*state.StorageClass, error) {
 	return c, err
 }
 
-func (m *Manager) remove(name string, answer func(*wire.ClassInfo, error)) {
+func (m *Manager) remove(name string, once pipeline.Request, answer func(*wire.ClassInfo, error)) {
 	c, err := m.findNamed(name)
 	if err != nil {
 		answer(nil, err)
 		return
 	}
-	m.host.Log(&state.RemoveClass{Number: c.Number}, func(res state.Result, err error) {
+	once.Log(m.host, &state.RemoveClass{Number: c.Number}, func(res state.Result, err error) {
 		switch err = pipeline.Err(&res, err); {
 		case res.Code == status.Busy:
 			answer(nil, m.inUse(c))

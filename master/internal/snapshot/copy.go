@@ -214,6 +214,9 @@ func (k *linker) op(c pipeline.Pending) (state.Op, error) {
 		k.refused = err
 		return &state.SnapshotEnd{Drop: true}, nil
 	}
+	if r := k.m.current; r != nil && err == nil && k.landing.Step == nil {
+		c.Remember(r.once)
+	}
 	return op, err
 }
 
@@ -310,6 +313,10 @@ func (k *linker) done(res state.Result) {
 	}
 	if m.current == nil || !m.current.args.Some { // a restore makes thousands
 		m.log.Info("snapshot made", "source", k.copied.Source, "copy", res.Ino)
+	}
+	if m.current == nil {
+		m.unheard = *k.copied
+		m.unheard.Copy = res.Ino
 	}
 	k.end(res.Ino, nil)
 }

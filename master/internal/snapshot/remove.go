@@ -19,6 +19,7 @@ type removal struct {
 	m      *Manager
 	who    *access.Caller
 	args   *wire.DropArgs
+	once   pipeline.Request // remembered when the name itself is removed
 	answer func(*wire.DropReply, error)
 
 	dryRun   bool
@@ -36,8 +37,12 @@ type openDir struct {
 }
 
 // Remove answers wire.AskDropCopy: it removes a tree that a snapshot has made.
-func (m *Manager) Remove(who *access.Caller, args *wire.DropArgs, answer func(*wire.DropReply, error)) {
-	r := &removal{m: m, who: who, args: args, answer: answer, dryRun: !args.Part}
+func (m *Manager) Remove(who *access.Caller, args *wire.DropArgs, once pipeline.Request, answer func(*wire.DropReply, error)) {
+	if res, ok := once.Executed(m.st); ok && res.Code == status.OK {
+		answer(&wire.DropReply{Removed: 1}, nil)
+		return
+	}
+	r := &removal{m: m, who: who, args: args, once: once, answer: answer, dryRun: !args.Part}
 	r.start()
 }
 
@@ -139,7 +144,7 @@ func (r *removal) remove(at pipeline.Name, ino inode.Ino) {
 	m.host.Submit(&pipeline.Change{
 		Names: []pipeline.Name{at},
 		Touch: func() []inode.Ino { return []inode.Ino{ino} },
-		Op: func(pipeline.Pending) (state.Op, error) { // mounts have flushed their changes by now
+		Op: func(c pipeline.Pending) (state.Op, error) { // mounts have flushed their changes by now
 			if now, _ := m.st.Lookup(at.Dir, at.Name); now != ino || r.who.Remove(at.Dir, ino) != nil {
 				return nil, status.Perm
 			}
@@ -148,6 +153,9 @@ func (r *removal) remove(at pipeline.Name, ino inode.Ino) {
 			}
 			if state.MirrorsOf(m.st).Over(at.Dir) != 0 {
 				return nil, state.ErrInMirror
+			}
+			if at.Dir == inode.Ino(r.args.Parent) {
+				c.Remember(r.once)
 			}
 			op := state.Remove{Parent: at.Dir, Name: at.Name, Dir: a.Kind == inode.Dir, Hold: m.host.OpenIn(ino)}
 			return &state.DropCopied{Remove: op}, nil

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -22,7 +23,7 @@ func (f *fixture) snapOfMany() inode.Ino {
 func (f *fixture) clone(source inode.Ino, args wire.CopyArgs) *outcome[wire.CopyReply] {
 	o := expect[wire.CopyReply](f)
 	args.Source, args.Parent, args.Name, args.Time = uint64(source), uint64(inode.Root), "copy", 42
-	f.m.Take(&args, allowed, o.answer)
+	f.m.Take(&args, pipeline.Request{}, allowed, o.answer)
 	return o
 }
 

@@ -14,6 +14,7 @@ import (
 // ShareRequest is one wire.AskShare: a file gets chunks of another one.
 type ShareRequest struct {
 	Args *wire.ShareArgs
+	Once pipeline.Request
 	// Check returns why the request is no longer allowed, if so.
 	Check func() error
 	// Caller returns the process that asks, as the tree confines it at that moment.
@@ -34,10 +35,15 @@ type share struct {
 // Share serves a request when no mount has dirty data or a lease in either file.
 func (m *Manager) Share(req *ShareRequest) {
 	s := &share{ShareRequest: req, m: m, from: inode.Ino(req.Args.From), to: inode.Ino(req.Args.To)}
+	done := func(res state.Result) { req.Answer(&wire.ShareReply{Size: s.size(s.to)}, pipeline.Err(&res, nil)) }
+	if res, ok := req.Once.Executed(m.st); ok {
+		done(res)
+		return
+	}
 	m.host.Submit(&pipeline.Change{
 		Touch: func() []inode.Ino { return []inode.Ino{s.from, s.to} },
 		Op:    s.op,
-		Done:  func(res state.Result) { req.Answer(&wire.ShareReply{Size: s.size(s.to)}, pipeline.Err(&res, nil)) },
+		Done:  done,
 		Fail:  func(err error) { req.Answer(nil, err) },
 	})
 }
@@ -67,6 +73,7 @@ func (s *share) op(c pipeline.Pending) (state.Op, error) {
 	if to, _ := m.st.Attr(s.to); to.Mode&sgid != 0 && !who.MayKeepSgid(to.Gid) {
 		m.host.Log(&state.SetAttr{Ino: s.to, Valid: inode.SetMode, Mode: to.Mode &^ sgid}, nil)
 	}
+	c.Remember(s.Once)
 	return op, nil
 }
 

@@ -53,7 +53,8 @@ type Manager struct {
 	log      *slog.Logger
 
 	queue   []*request
-	current *request // nil: there is no copy, or no tool waits for it
+	current *request      // nil: there is no copy, or no tool waits for it
+	unheard state.Copying // the previous leader began it, and it was linked before its tool asked again
 
 	pace     pacer
 	inFlight int  // steps of the copy in the changelog
@@ -67,6 +68,7 @@ type Manager struct {
 type request struct {
 	m       *Manager
 	args    *wire.CopyArgs
+	once    pipeline.Request // remembered when the copy is linked
 	check   func() error
 	answer  func(*wire.CopyReply, error)
 	source  inode.Ino
@@ -84,8 +86,8 @@ func (m *Manager) Close() { m.closed, m.current = true, nil }
 
 // Take answers wire.AskCopyTree: it takes a snapshot, after those that were requested earlier. check returns why the
 // request is no longer allowed, if so; it is asked before the copy begins, and before it is linked.
-func (m *Manager) Take(args *wire.CopyArgs, check func() error, answer func(*wire.CopyReply, error)) {
-	r := &request{m: m, args: args, check: check, answer: answer, source: inode.Ino(args.Source)}
+func (m *Manager) Take(args *wire.CopyArgs, once pipeline.Request, check func() error, answer func(*wire.CopyReply, error)) {
+	r := &request{m: m, args: args, once: once, check: check, answer: answer, source: inode.Ino(args.Source)}
 	if err := checkCopy(args); err != nil {
 		answer(nil, err)
 		return
@@ -129,11 +131,20 @@ func (m *Manager) Resume() {
 
 // repeated answers a request whose snapshot exists already, because the first answer was lost with a leader.
 func (r *request) repeated() bool {
-	ino, found := r.m.st.Lookup(inode.Ino(r.args.Parent), r.args.Name)
-	if a, _ := r.m.st.Attr(ino); !found || a.Btime != r.args.Time || a.Extra&inode.Snapshot == 0 {
+	m := r.m
+	ino, found := m.st.Lookup(inode.Ino(r.args.Parent), r.args.Name)
+	a, _ := m.st.Attr(ino)
+	res, executed := r.once.Executed(m.st)
+	switch u := &m.unheard; {
+	case executed:
+	case u.Whole && u.Time == r.args.Time && u.Source == r.source && u.Parent == inode.Ino(r.args.Parent) && u.Name == r.args.Name:
+		res.Ino, m.unheard = m.unheard.Copy, state.Copying{}
+	case found && a.Btime == r.args.Time && a.Extra&inode.Snapshot != 0:
+		res.Ino = ino
+	default:
 		return false
 	}
-	r.answer(&wire.CopyReply{Ino: uint64(ino)}, nil)
+	r.answer(&wire.CopyReply{Ino: uint64(res.Ino), LeftOut: state.LeftOut(m.st, r.args.Time)}, pipeline.Err(&res, nil))
 	return true
 }
 

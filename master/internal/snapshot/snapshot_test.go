@@ -82,7 +82,7 @@ func (o *outcome[Reply]) want(err error) *Reply {
 func (f *fixture) take(name string) *outcome[wire.CopyReply] {
 	o := expect[wire.CopyReply](f)
 	args := &wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(inode.Root), Name: name, Time: 42}
-	f.m.Take(args, allowed, o.answer)
+	f.m.Take(args, pipeline.Request{}, allowed, o.answer)
 	return o
 }
 
@@ -232,7 +232,7 @@ func TestRemove(t *testing.T) {
 	remove := func(name string, part bool) *outcome[wire.DropReply] {
 		o := expect[wire.DropReply](f)
 		args := &wire.DropArgs{Parent: uint64(inode.Root), Name: name, Part: part}
-		f.m.Remove(&access.Caller{Tree: f.State}, args, o.answer)
+		f.m.Remove(&access.Caller{Tree: f.State}, args, pipeline.Request{}, o.answer)
 		return o
 	}
 	f.take("whole").want(nil)
@@ -289,7 +289,7 @@ func TestLargeMerge(t *testing.T) {
 	inTheWay := f.Create(last, 0, 1)
 	merge := func(replace bool) *outcome[wire.CopyReply] {
 		o := expect[wire.CopyReply](f)
-		f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(f.At("dst")), Name: ".", Time: stamp, Replace: replace}, allowed, o.answer)
+		f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(f.At("dst")), Name: ".", Time: stamp, Replace: replace}, pipeline.Request{}, allowed, o.answer)
 		return o
 	}
 	merge(false).want(status.Exists)
@@ -330,7 +330,7 @@ func TestDroppedMergeAsksWhoHasItsFilesOpen(t *testing.T) {
 	}
 	f.Apply(&state.Link{Ino: f.file, Parent: f.At("src"), Name: "link"})
 	dst, o := f.Mkdir("dst"), expect[wire.CopyReply](f)
-	f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(dst), Name: ".", Time: 42, Links: true}, allowed, o.answer)
+	f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(dst), Name: ".", Time: 42, Links: true}, pipeline.Request{}, allowed, o.answer)
 	f.stepUntil("the first link has landed", func() bool { return f.At("dst/f") != 0 })
 	file := f.At("dst/f")
 	f.Apply(&state.Remove{Parent: dst, Name: "f"})

@@ -2,6 +2,7 @@ package trash
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/varvefs/varve/master/state"
 )
@@ -13,9 +14,13 @@ func Purge(q Query) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		w := q.walk(yield)
 		all, _ := w.find(w.Path == "")
-		for i := range all {
+		several := w.All || w.Filter != Filter{}
+		for i := range slices.Backward(all) { // the newest goes last: until then the same query has the same meaning
 			f := &all[i]
 			e, ok := w.open(f)
+			if i == 0 && !several {
+				w.named = e.Ino
+			}
 			switch {
 			case !ok:
 			case f.contents:
@@ -26,7 +31,7 @@ func Purge(q Query) iter.Seq[Step] {
 					w.takeMoved(&e)
 					w.emit(Step{Entry: e})
 				}
-			case i == 0 || w.All || w.Filter != Filter{}:
+			case i == 0 || several:
 				w.purge(&e, f.before, w.Filter)
 			default:
 				w.leave(&e)

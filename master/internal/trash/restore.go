@@ -30,6 +30,7 @@ func Restore(q Query) iter.Seq[Step] {
 			case several:
 				w.restoreIf(&e, f.before, state.Removal{}, true)
 			default:
+				w.named = e.Ino
 				w.restore(&e)
 				tried = true
 			}

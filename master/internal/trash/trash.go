@@ -85,10 +85,12 @@ type Step struct {
 	Cost  *Cost            // of a restore, if there are quotas
 	Alone bool             // a restore that makes directories: the next step must be planned when they are there
 	Left  uint64           // inodes that the query does not take, though they are at its path
+	Named bool             // it is the one version that the query names: then the same query would name the next older one
 }
 
 // walk is a plan under way.
 type walk struct {
+	named inode.Ino // see Step.Named
 	Query
 	trash state.Trash
 	yield func(Step) bool
@@ -106,6 +108,7 @@ func (q Query) walk(yield func(Step) bool) *walk {
 func (w *walk) emit(s Step) bool {
 	if s.Entry.Ino != 0 {
 		w.taken++
+		s.Named = s.Entry.Ino == w.named
 	}
 	w.ended = w.ended || !w.yield(s)
 	return !w.ended

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -34,6 +35,10 @@ type job struct {
 	plan   *plan       // nil: the next path or inode has not begun
 	reply  wire.TrashWorkReply
 	errors int
+
+	request    pipeline.Request
+	remembered bool // the batch that it is remembered with is on its way, or was executed
+	repeated   bool // by an earlier job
 }
 
 // Restore answers wire.AskTrashRestore.
@@ -62,6 +67,7 @@ func (j *job) start(from Tool) {
 	if args.Into {
 		query.Into = query.Dir
 	}
+	j.request = from.Request
 	j.session, j.query, j.until = from.Session, query, j.k.host.Now().Add(PartTime)
 	j.step()
 }
@@ -69,6 +75,10 @@ func (j *job) start(from Tool) {
 // step plans the next batch and carries it out, or answers.
 func (j *job) step() {
 	now, plans := j.k.host.Now(), &j.k.plans
+	if res, ok := j.request.Executed(j.k.st); ok && !j.remembered {
+		j.repeat(&res)
+		return
+	}
 	if j.plan == nil && !j.begin() {
 		j.answer(&j.reply, nil)
 		return
@@ -76,14 +86,8 @@ func (j *job) step() {
 	j.gather()
 	switch {
 	case j.plan.ended && len(j.plan.ready) == 0:
-		plans.end(j.plan)
-		if j.plan = nil; j.reply.Done < len(j.args.Paths)+len(j.args.Inos) {
-			j.reply.Done++
-		} else {
-			j.args.All = false
-		}
-		j.yield()
-	case now.After(j.until):
+		j.next()
+	case now.After(j.until) && !(j.remembered && j.newestOnly()): // the next request would not be known as a repetition
 		plans.park(j.plan, j.key(), now)
 		j.reply.More = true
 		j.answer(&j.reply, nil)
@@ -96,15 +100,67 @@ func (j *job) step() {
 	}
 }
 
+// next goes on behind the path or inode that it works on. A request that may be repeated has only one of them done.
+func (j *job) next() {
+	named := len(j.args.Paths) + len(j.args.Inos)
+	j.k.plans.end(j.plan)
+	if j.plan = nil; j.reply.Done < named {
+		j.reply.Done++
+	} else {
+		j.args.All = false
+	}
+	if j.request.Seq == 0 {
+		j.yield()
+		return
+	}
+	j.reply.More = j.reply.Done < named || j.args.All
+	j.answer(&j.reply, nil)
+}
+
+// newestOnly reports whether the job takes one version of a path, and not all that match.
+func (j *job) newestOnly() bool {
+	q := &j.query
+	return q.Filter == trash.Filter{} && !q.All && (q.At == 0 || !j.restore)
+}
+
+// requestOf returns the request that is to be remembered with a batch: with the one that takes the named version, or
+// with the first if there are several.
+func (j *job) requestOf(batch []trash.Step) pipeline.Request {
+	named := slices.ContainsFunc(batch, func(s trash.Step) bool { return s.Named })
+	if j.request.Seq == 0 || j.remembered || j.newestOnly() && !named {
+		return pipeline.Request{}
+	}
+	j.remembered = true
+	return j.request
+}
+
+// repeat goes on with a request that was sent before, from the result of its batch. New names and sizes are forgotten.
+func (j *job) repeat(res *state.Result) {
+	j.remembered, j.repeated = true, true
+	j.k.plans.end(j.plan)
+	j.plan, j.reply = nil, wire.TrashWorkReply{Inodes: uint64(res.Count)}
+	if !j.newestOnly() {
+		j.yield()
+		return
+	}
+	j.choose()
+	code := cmp.Or(res.Code, cmp.Or(res.Codes...))
+	switch {
+	case code != status.OK:
+		j.failed(j.query.Path, code)
+		j.next()
+	case j.restore:
+		j.reply.Inodes, j.reply.Items = 1, []wire.TrashItem{j.item(j.query.Path)}
+		j.k.whenIdle(j.next) // a directory may not be filled yet
+		j.k.wakeIfIdle()
+	default:
+		j.next()
+	}
+}
+
 // begin begins or resumes the plan for the next path or inode; false: there is none left.
 func (j *job) begin() bool {
-	j.query.Path, j.query.Ino = "", 0
-	switch i := j.reply.Done; {
-	case i < len(j.args.Paths):
-		j.query.Path = cmp.Or(j.args.Paths[i], "\x00") // no entry has the empty name
-	case i < len(j.args.Paths)+len(j.args.Inos):
-		j.query.Ino = cmp.Or(inode.Ino(j.args.Inos[i-len(j.args.Paths)]), inode.Root) // nor the number 0
-	case !j.args.All:
+	if !j.choose() {
 		return false
 	}
 	steps := trash.Purge
@@ -113,6 +169,20 @@ func (j *job) begin() bool {
 	}
 	if j.plan = j.k.plans.resume(j.key()); j.plan == nil {
 		j.plan = j.k.plans.begin(steps(j.query))
+	}
+	return true
+}
+
+// choose puts the next path or inode into the query; false: there is none left.
+func (j *job) choose() bool {
+	j.query.Path, j.query.Ino = "", 0
+	switch i := j.reply.Done; {
+	case i < len(j.args.Paths):
+		j.query.Path = cmp.Or(j.args.Paths[i], "\x00") // no entry has the empty name
+	case i < len(j.args.Paths)+len(j.args.Inos):
+		j.query.Ino = cmp.Or(inode.Ino(j.args.Inos[i-len(j.args.Paths)]), inode.Root) // nor the number 0
+	case !j.args.All:
+		return false
 	}
 	return true
 }
@@ -133,9 +203,11 @@ func (j *job) gather() {
 		}
 		step, more := p.next()
 		p.ended, j.reply.Left = !more, j.reply.Left+step.Left
-		if step.Err != nil {
+		switch {
+		case j.repeated && status.CodeOf(step.Err) == status.NotFound: // the earlier job has taken all
+		case step.Err != nil:
 			j.failed(step.Path, step.Err)
-		} else if step.Entry.Ino != 0 {
+		case step.Entry.Ino != 0:
 			p.ready = append(p.ready, step)
 		}
 	}
@@ -199,9 +271,13 @@ func (j *job) purgeBatch(batch []trash.Step) {
 			sizes[i] = a.Size
 		}
 	}
-	k.host.Log(&state.PurgeEntries{Entries: placesOf(batch)}, func(res state.Result, err error) {
-		if err != nil {
+	j.requestOf(batch).Log(k.host, &state.PurgeEntries{Entries: placesOf(batch)}, func(res state.Result, err error) {
+		if err := pipeline.Err(&res, err); err != nil {
 			j.abort(err)
+			return
+		}
+		if res.Repeat {
+			j.repeat(&res)
 			return
 		}
 		k.Changed(&res)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -23,6 +24,7 @@ const (
 type Tool struct {
 	Session uint64 // of the mount that it came through; 0: none
 	Caller  *access.Caller
+	Request pipeline.Request
 }
 
 // query makes the query for what a tool has chosen in a directory. only may be nil.

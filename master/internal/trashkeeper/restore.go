@@ -135,6 +135,7 @@ func (r *restore) op(c pipeline.Pending) (state.Op, error) {
 	if len(r.admitted) == 0 {
 		return nil, nil
 	}
+	c.Remember(j.requestOf(r.admitted))
 	q := &j.query
 	op := state.Recover{Entries: placesOf(r.admitted), To: q.Into, Selection: q.Selection, Uid: q.Caller.Uid}
 	if view := trash.ViewOf(q.Caller); view.Tenant != 0 {
@@ -145,6 +146,10 @@ func (r *restore) op(c pipeline.Pending) (state.Op, error) {
 
 func (r *restore) done(res state.Result) {
 	j, k := r.job, r.job.k
+	if res.Repeat {
+		j.repeat(&res)
+		return
+	}
 	k.Changed(&res)
 	w := k.host.Waits().Group(j.yield)
 	defer w.Add()() // so that the job continues even if there is nothing to wait for

@@ -91,12 +91,14 @@ func (h *Host) MastersHave(f wire.Features) bool { return h.Lacks&f == 0 }
 func (h *Host) Record(e wire.Event) { h.Events = append(h.Events, e) }
 
 // Log implements pipeline.Host.
-func (h *Host) Log(op state.Op, done func(state.Result, error)) {
+func (h *Host) Log(op state.Op, done func(state.Result, error)) { h.log(pipeline.Request{}, op, done) }
+
+func (h *Host) log(r pipeline.Request, op state.Op, done func(state.Result, error)) {
 	h.Later(func() {
 		var res state.Result
 		if h.LogErr == nil {
 			h.Logged = append(h.Logged, op)
-			res = h.State.Apply(&state.Entry{Time: h.entryTime(), Op: op})
+			res = h.State.Apply(&state.Entry{Time: h.entryTime(), Session: r.Session, Seq: r.Seq, Done: r.Done, Op: op})
 		}
 		if done != nil {
 			done(res, h.LogErr)
@@ -258,12 +260,15 @@ func (h *Host) Code(ino inode.Ino, k, m uint8) state.NewStripe {
 
 // pending implements pipeline.Pending.
 type pending struct {
+	request  pipeline.Request
 	host     *Host
 	change   *pipeline.Change
 	deferred []func()
 	deadline time.Time
 	ended    bool
 }
+
+func (p *pending) Remember(r pipeline.Request) { p.request = r }
 
 func (p *pending) Retry() {
 	w := p.host.waits.Group(p.Retry)
@@ -284,7 +289,7 @@ func (p *pending) Retry() {
 	case err != nil || op == nil:
 		p.end(state.Result{}, err)
 	default:
-		p.host.Log(op, p.end)
+		p.host.log(p.request, op, p.end)
 	}
 }
 
