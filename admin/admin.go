@@ -267,7 +267,8 @@ func (c *Client) Handover(ctx context.Context, id uint64, key []byte) (*wire.Han
 		}
 		select {
 		case <-ctx.Done():
-			return r, 0, fmt.Errorf("master %s does not lead yet: %w", r.Addr, ctx.Err())
+			return r, 0, fmt.Errorf("master %s does not lead yet; one that has just started must catch up first, "+
+				"so see 'varve status' and try again: %w", r.Addr, ctx.Err())
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
