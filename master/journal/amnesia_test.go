@@ -117,6 +117,23 @@ func TestAmnesia(t *testing.T) {
 	}
 }
 
+// On a busy machine no election may fit into the time for which TestAmnesia watches.
+func TestAmnesiaBarsVotes(t *testing.T) {
+	from := uint64(2)
+	for _, kind := range []raftpb.MessageType{raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgTimeoutNow} {
+		m := &raftpb.Message{Type: kind.Enum(), From: &from}
+		if (&Log{}).barred(m) {
+			t.Errorf("%v is barred without amnesia", kind)
+		}
+		for _, heir := range []uint64{0, from, 3} {
+			want := heir != from || kind == raftpb.MsgTimeoutNow
+			if got := (&Log{amnesia: true, heir: heir}).barred(m); got != want {
+				t.Errorf("%v from %d with the heir %d: barred is %v", kind, from, heir, got)
+			}
+		}
+	}
+}
+
 // A voter whose disk has lost what it acknowledged is no panic of raft's: it
 // stops, and comes back as one that has forgotten.
 func TestLostTail(t *testing.T) {
