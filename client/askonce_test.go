@@ -115,7 +115,7 @@ func TestChunksAreAppendedOnce(t *testing.T) {
 	from, to := create(t, o.Client, "from"), o.make(inode.Root, "to", inode.File, 0o644)
 	write(t, from, []byte("abc"), 0)
 	noError(t, from.Sync(bg, false))
-	from.Close()
+	noError(t, from.Close())
 	replies := repeat[wire.ShareReply](o, wire.AskShare, wire.ShareArgs{From: uint64(from.Ino()), To: uint64(to)}, nil)
 	if replies[0].Size != 3 || replies[2].Size != 3 {
 		t.Errorf("the sizes are %v", replies)
