@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/status"
@@ -168,6 +169,15 @@ func (q *request) proceed(l *loop) {
 	default:
 		q.again()
 	}
+}
+
+// once returns the request ID that a mount has put into a question.
+func (q *request) once() pipeline.Request {
+	once := peekArgs[wire.OnceArgs](q.m.(*wire.Admin)).Once
+	if q.s == nil || once.Seq == 0 {
+		return pipeline.Request{}
+	}
+	return pipeline.Request{Session: q.s.id, Seq: once.Seq, Done: once.Done}
 }
 
 // credentialed reports whether the request came on a connection that has proved a credential, not the cluster key.

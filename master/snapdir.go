@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -135,15 +134,6 @@ func changedBy(m *wire.Admin) inode.Ino {
 		return inode.Ino(peekArgs[wire.TrashWorkArgs](m).Ino)
 	}
 	return 0
-}
-
-// once returns the request ID that a mount has put into a question.
-func (q *request) once() pipeline.Request {
-	once := peekArgs[wire.OnceArgs](q.m.(*wire.Admin)).Once
-	if q.s == nil || once.Seq == 0 {
-		return pipeline.Request{}
-	}
-	return pipeline.Request{Session: q.s.id, Seq: once.Seq, Done: once.Done}
 }
 
 func peekArgs[Args any](m *wire.Admin) (args Args) {
