@@ -74,8 +74,11 @@ func TestCompact(t *testing.T) {
 		t.Fatal("compacted at an entry that there is not")
 	}
 	image, before := at[79], l.Status().Bytes
-	if err := errors.Join(l.Forget(image.Index), l.Compact(1)); err != nil || names(t, cfg.Dir) != all || l.st.files[0].pages != nil {
-		t.Fatalf("to forget entries has removed files, or freed no memory: %v", err)
+	if err := errors.Join(l.Forget(image.Index), l.Compact(1)); err != nil || l.st.files[0].pages != nil {
+		t.Fatalf("to forget entries has freed no memory: %v", err)
+	}
+	if now := names(t, cfg.Dir); !strings.HasPrefix(now, strings.TrimSuffix(all, "]")) { // the next one is made in the background
+		t.Fatalf("to forget entries has left the files %s of %s", now, all)
 	}
 	if err := l.Compact(image.Index); err != nil {
 		t.Fatal(err)
