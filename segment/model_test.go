@@ -565,11 +565,17 @@ func mapOf(t testing.TB, s *Store, r *record) *extentMap {
 	return s.index.export(r.extents())
 }
 
-// listOf returns the chunks that a sealed segment has entries of. mu is held.
+// listOf returns the chunks that a sealed segment has entries of. mu is held, and given up only if the list is damaged:
+// the cleaner would change the books under the caller.
 func listOf(t testing.TB, s *Store, g *segment) []chunk.ID {
 	t.Helper()
 	if g.opened() != nil {
 		return nil
+	}
+	if g.list[0] == listSaved {
+		if ids, err := readList(s.index.files, g.place(), g.n); err == nil {
+			return ids
+		}
 	}
 	ids, err := s.chunksOf(g)
 	if err != nil {
