@@ -63,7 +63,7 @@ func (t *tester) control(ctx context.Context, tests []string) error {
 	return t.controls.do(key, func() error {
 		failed, err := t.run(ctx, "", tests)
 		if failed != nil {
-			return fmt.Errorf("%s fails without it, too: %s", strings.Join(tests, " "), failed.text)
+			return fmt.Errorf("%s fails without it, too: %s\n%s", strings.Join(tests, " "), failed.text, failed.output)
 		}
 		return err
 	})
@@ -71,8 +71,9 @@ func (t *tester) control(ctx context.Context, tests []string) error {
 
 // failure is how a run of tests has failed.
 type failure struct {
-	test string // empty if the process died without naming one
-	text string
+	test   string // empty if the process died without naming one
+	text   string
+	output []byte
 }
 
 var (
@@ -101,10 +102,10 @@ func (t *tester) run(ctx context.Context, mutant string, tests []string) (*failu
 		return nil, ctx.Err()
 	}
 	if hit := failedTest.FindSubmatch(out); hit != nil {
-		return &failure{string(hit[1]), strings.TrimSpace(fmt.Sprintf("%s %s", hit[1], failedSeed.Find(out)))}, nil
+		return &failure{string(hit[1]), strings.TrimSpace(fmt.Sprintf("%s %s", hit[1], failedSeed.Find(out))), out}, nil
 	}
 	if hit := crash.Find(out); hit != nil {
-		return &failure{text: string(bytes.TrimSpace(hit))}, nil
+		return &failure{text: string(bytes.TrimSpace(hit)), output: out}, nil
 	}
 	return nil, fmt.Errorf("the tests do not run: %w\n%s", err, bytes.TrimSpace(out))
 }
