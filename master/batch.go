@@ -73,7 +73,7 @@ func (l *loop) append(c *change, op state.Op) {
 	e := state.Entry{Time: l.steps.ForEntries(l.wall()), Op: op}
 	if c.s != nil {
 		e.Session, e.Seq, e.Done = c.s.id, c.once.Seq, c.once.Done
-	} else if r := c.request; state.CanRemember(l.st, r.Session, r.Seq) {
+	} else if r := c.request; state.CanRemember(l.st, r.Session, r.Seq, r.Done) {
 		e.Session, e.Seq, e.Done = r.Session, r.Seq, r.Done
 	}
 	l.mirrorGate.logging(c, op)

@@ -169,11 +169,12 @@ func (s *State) Replied(session, seq uint64) (Result, bool) {
 	return old.result(), true
 }
 
-// CanRemember reports whether an entry that is logged now with a request's ID will be executed. A request that takes
-// long is given up when its session has made maxReplies others; half of them may be on their way.
-func CanRemember(s *State, session, seq uint64) bool {
+// CanRemember reports whether an entry that is logged now with a request's ID will be executed, if its session lasts. A
+// request that takes long is given up when its session has made maxReplies others after done; half of them may be on
+// their way.
+func CanRemember(s *State, session, seq, done uint64) bool {
 	ses := s.session(session)
-	return ses != nil && seq > ses.floor && len(ses.replies) < maxReplies/2
+	return ses != nil && seq > ses.floor && len(ses.replies)-ses.place(done+1) < maxReplies/2
 }
 
 // LastAbout reports whether a request is remembered, and no later one of its session about the same inode was executed.

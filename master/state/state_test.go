@@ -151,6 +151,21 @@ func TestRepliesAreBounded(t *testing.T) {
 	}
 }
 
+// TestCanRemember: only the replies that a session still waits for count against a request.
+func TestCanRemember(t *testing.T) {
+	s := New(0)
+	ses := must(t, s, 0, &SessionOpen{}).Session
+	const last = maxReplies / 2
+	for seq := uint64(1); seq <= last; seq++ {
+		s.Apply(&Entry{Session: ses, Seq: seq, Op: &Nop{}})
+	}
+	for done, want := range map[uint64]bool{0: false, 1: true, last: true} {
+		if got := CanRemember(s, ses, last+1, done); got != want {
+			t.Errorf("when the session has the replies up to %d of %d: %v", done, last, got)
+		}
+	}
+}
+
 // TestWornSlots: a slot whose uses are counted to the end is not used again, so
 // that no number ever comes back.
 func TestWornSlots(t *testing.T) {
