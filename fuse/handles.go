@@ -41,6 +41,9 @@ func (h *handle) writable() bool { return h.Flags&unix.O_ACCMODE != unix.O_RDONL
 // mappable says whether pages can be changed through a mapping.
 func (h *handle) mappable() bool { return h.Flags&unix.O_ACCMODE == unix.O_RDWR }
 
+// appendsAround says whether its appends go around the page cache.
+func (h *handle) appendsAround() bool { return h.Direct && h.writable() && h.Flags&unix.O_APPEND != 0 }
+
 // WritePages is cache.PageWriter's.
 func (h *handle) WritePages(ctx context.Context, data []byte, off int64) error {
 	select {
@@ -68,6 +71,9 @@ func (f *fileSystem) newHandle(saved state.Handle) *handle {
 		if h.open = f.inodes.Open(h.Ino, !h.Direct); h.mappable() {
 			h.open.Mapped(1)
 		}
+		if h.appendsAround() {
+			h.open.Appenders(1)
+		}
 	}
 	return h
 }
@@ -86,6 +92,9 @@ func (f *fileSystem) closeHandle(h *handle) (err error) {
 	}
 	if h.mappable() {
 		h.open.Mapped(-1)
+	}
+	if h.appendsAround() {
+		h.open.Appenders(-1)
 	}
 	f.inodes.Close(h.open, !h.Direct)
 	return err

@@ -105,7 +105,8 @@ func (f *fileSystem) openFile(ctx *transport.Request, ino inode.Ino, in *gofuse.
 // chooses the offset by the size it last saw, and when another mount has
 // appended meanwhile the true offset is another one; in the page cache our bytes
 // would then hide the other mount's. So does a file that is opened for reading while another mount writes it: its end
-// can then be read from that mount, which goes on writing. And so does one that is opened in the trash.
+// can then be read from that mount, which goes on writing. So does one that is opened for reading while this mount appends
+// to it (see cache.Inode.HasAppenders), and one that is opened in the trash.
 //
 // Before Linux 6.6 such a file cannot be mapped. There one that is open for reading is treated like a file whose flags
 // were set by fcntl(2): O_DIRECT is the kernel's business, and an append drops the pages that it has left wrong.
@@ -113,7 +114,8 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 	file.OpenedBy(in.Pid)
 	mayGoAround := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY
 	inTrash := state.InTrash(in.NodeId)
-	follows := file.BesideWriter() && flags&unix.O_ACCMODE == unix.O_RDONLY || inTrash
+	written := file.BesideWriter() || f.inodes.Get(file.Ino()).HasAppenders()
+	follows := written && flags&unix.O_ACCMODE == unix.O_RDONLY || inTrash
 	h := f.newHandle(state.Handle{
 		Ino: file.Ino(), File: file.Key(), Request: in.Unique, Flags: flags,
 		Direct: mayGoAround && (flags&(unix.O_DIRECT|unix.O_APPEND) != 0 || follows),

@@ -2,6 +2,7 @@ package posix_test
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"os"
 	"sync"
@@ -55,6 +56,30 @@ func testFinishedAppends(t *testing.T, p pair) {
 func testFollowedAppends(t *testing.T, p pair) {
 	a, _ := p.at("log")
 	followAppends(t, 500, []string{a}, []string{a, a})
+}
+
+// A reader that is preempted while it holds the last page would take zeros for the appends of that time.
+func testOpenedBesideAppender(t *testing.T, p pair) {
+	release, err := os.ReadFile("/proc/sys/kernel/osrelease")
+	must(t, err)
+	var major, minor int
+	_, err = fmt.Sscanf(string(release), "%d.%d", &major, &minor)
+	if must(t, err); major < 6 || major == 6 && minor < 6 {
+		t.Skip("readers go around the page cache from Linux 6.6 on")
+	}
+	a, _ := p.at("log")
+	write(t, a, "")
+	_, err = open(t, a, os.O_WRONLY|os.O_APPEND).WriteString("a record\n")
+	must(t, err)
+	reader := open(t, a, os.O_RDONLY)
+	data, err := io.ReadAll(reader)
+	must(t, err)
+	want(t, "the log", string(data), "a record\n")
+	var pages unix.Cachestat_t
+	if err := unix.Cachestat(uint(reader.Fd()), &unix.CachestatRange{}, &pages, 0); err != nil {
+		t.Skipf("cachestat: %v", err)
+	}
+	want(t, "cached pages", pages.Cache, 0)
 }
 
 // followAppends has each writer append so many records, while each reader looks at the end of the file.

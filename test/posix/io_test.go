@@ -109,9 +109,9 @@ func testMmapAround(t *testing.T, dir string) {
 	for what, flag := range map[string]int{"O_DIRECT": unix.O_DIRECT, "O_APPEND": unix.O_APPEND} {
 		name := filepath.Join(dir, what)
 		must(t, os.WriteFile(name, make([]byte, 8192), 0o644))
+		cached := open(t, name, os.O_RDONLY) // beside an appender it would go around the cache
 		f := open(t, name, os.O_RDWR|flag)
 		other := open(t, name, os.O_RDWR|unix.O_DIRECT)
-		cached := open(t, name, os.O_RDONLY)
 		m, err := unix.Mmap(int(f.Fd()), 0, 8192, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 		must(t, err)
 		b := aligned(4096)
@@ -266,10 +266,10 @@ func readAllTheTime(t *testing.T, name string) (stop func()) {
 func testAppendAndCached(t *testing.T, dir string) {
 	name := filepath.Join(dir, "file")
 	write(t, name, "")
-	log := open(t, name, os.O_WRONLY|os.O_APPEND)
-	cached := open(t, name, os.O_RDONLY)
+	cached := open(t, name, os.O_RDONLY) // beside an appender it would go around the cache
 	stop := readAllTheTime(t, name)
 	defer stop()
+	log := open(t, name, os.O_WRONLY|os.O_APPEND)
 	var all []byte
 	for i := range 300 {
 		line := fmt.Appendf(nil, "line %d\n", i)

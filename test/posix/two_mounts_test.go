@@ -51,6 +51,7 @@ func TestTwoMounts(t *testing.T) {
 		"CachedAppenders":       testCachedAppenders,
 		"FinishedAppends":       testFinishedAppends,
 		"FollowedAppends":       testFollowedAppends,
+		"OpenedBesideAppender":  testOpenedBesideAppender,
 		"OpenedBesideWriter":    testOpenedBesideWriter,
 		"ShortenedElsewhere":    testShortenedElsewhere,
 		"EmptiedAndShared":      testEmptiedAndShared,

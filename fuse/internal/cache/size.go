@@ -33,6 +33,8 @@ type size struct {
 	ends     uint64 // counts how often it was told
 	bypassed int64  // bytes of the writes in work that do not go to their place in the page cache
 
+	appenders int // handles whose appends go around the page cache
+
 	answered int64  // the size behind which the kernel may have cleared a page: see lengthened.go
 	access   access // in the last answer that a check of permissions may have taken
 }
@@ -42,6 +44,24 @@ func (o *Inode) Bypass(bytes int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.size.bypassed += bytes
+}
+
+// Appenders counts the handles whose appends go around the page cache.
+func (o *Inode) Appenders(n int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.size.appenders += n
+}
+
+// HasAppenders says whether there are any. Then no drop makes the page cache safe to read: the kernel takes the last page
+// first and the size afterwards, and what was appended in between reads as zeros. The inode is nil if it is not open.
+func (o *Inode) HasAppenders() bool {
+	if o == nil {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.size.appenders > 0
 }
 
 // Ends notes that a short READ is about to tell the kernel where the file ends.
