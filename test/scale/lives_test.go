@@ -239,10 +239,17 @@ type images struct {
 	left      int64    // bytes until the next snapshot
 }
 
+// fill writes the number of images that comes nearest to the level with their snapshots, however the writers take turns.
 func (l *images) fill(u *user, level int64) {
 	const writers = 4
 	level = level * 100 / (100 + hourlyPercent*snapshotsKept)
-	u.run(writers, level-u.live-writers*chunk.Size/2, func() {
+	missing := (level - u.live + chunk.Size/2) / chunk.Size
+	u.run(writers, missing*chunk.Size, func() {
+		if missing == 0 {
+			u.changed.Wait() // for the others
+			return
+		}
+		missing--
 		u.live += chunk.Size
 		u.writeFile(chunk.Size, writers)
 	})
