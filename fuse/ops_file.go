@@ -163,6 +163,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		h.open.Bypass(int64(in.Size))
 		defer h.open.Bypass(-int64(in.Size))
 	}
+	before, shared := h.file.KnownSize()
 	if h.Direct && !mapped {
 		h.open.Settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
@@ -191,6 +192,11 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 			f.wrote(in.Unique, h, int64(in.Offset), int64(written)) // while it is known which page the kernel holds
 		}
 		io.Answered()
+	}
+	if !mapped && written > 0 && (h.Direct || in.Flags&unix.O_DIRECT != 0) {
+		if end := int64(in.Offset) + int64(written); w.Append || !shared && end > before {
+			f.notify.RaiseForWrite(ctx, h.open, end)
+		}
 	}
 	if w.Kill && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
 		if err := f.killSgid(ctx, h.Ino, &in.InHeader); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -80,6 +81,37 @@ func testOpenedBesideAppender(t *testing.T, p pair) {
 		t.Skipf("cachestat: %v", err)
 	}
 	want(t, "cached pages", pages.Cache, 0)
+}
+
+// A kernel that takes a larger size from the answer to a stat may clear later appends in the last page. So it must have
+// the size when a WRITE is answered. That shows between the WRITEs of one call.
+func testSizeAheadOfAppender(t *testing.T, p pair) {
+	a, _ := p.at("log")
+	write(t, a, "x")
+	reader := open(t, a, os.O_RDONLY)
+	_, err := io.ReadAll(reader)
+	must(t, err)
+	writer := open(t, a, os.O_WRONLY|os.O_APPEND)
+	record := slices.Repeat([][]byte{[]byte("x")}, 1024) // each part counts as a page of a request
+	var writing sync.WaitGroup
+	var over atomic.Bool
+	defer writing.Wait()
+	defer over.Store(true)
+	writing.Go(func() {
+		for !over.Load() && !t.Failed() {
+			if _, err := unix.Writev(int(writer.Fd()), record); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for began := time.Now(); time.Since(began) < 30*time.Second; {
+		var st unix.Statx_t
+		must(t, unix.Statx(int(reader.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE, &st))
+		if int(st.Size)%len(record) != 1 {
+			return
+		}
+	}
+	t.Error("the kernel's size grows only when a call returns")
 }
 
 // followAppends has each writer append so many records, while each reader looks at the end of the file.

@@ -52,6 +52,7 @@ func TestTwoMounts(t *testing.T) {
 		"FinishedAppends":       testFinishedAppends,
 		"FollowedAppends":       testFollowedAppends,
 		"OpenedBesideAppender":  testOpenedBesideAppender,
+		"SizeAheadOfAppender":   testSizeAheadOfAppender,
 		"OpenedBesideWriter":    testOpenedBesideWriter,
 		"ShortenedElsewhere":    testShortenedElsewhere,
 		"EmptiedAndShared":      testEmptiedAndShared,

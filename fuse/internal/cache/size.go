@@ -191,6 +191,17 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 	if q.overtaken(size) {
 		return false
 	}
+	n.sendSize(o, size)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if stable && o.size.doubts == q.doubts {
+		o.size.raised = max(o.size.raised, size)
+	}
+	return true
+}
+
+// sendSize makes the kernel's size no smaller than size.
+func (n *Invalidator) sendSize(o *Inode, size int64) {
 	notify.NewNotice(func(by *notify.Sender) {
 		if err := notify.WithSize(n.nodes.Node(o.ino), uint64(size), func(b []byte) { _ = n.send(by, b) }); err != nil {
 			n.log.Warn("a read may end at an earlier size of its file", "inode", o.ino, "err", err)
@@ -198,10 +209,17 @@ func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable 
 	}).Await(heldPatience) // the kernel sets the size before it waits for the last page
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.pages.mayLeave(Span{size - 1, size}); stable && o.size.doubts == q.doubts {
-		o.size.raised = max(o.size.raised, size)
+	o.pages.mayLeave(Span{size - 1, size})
+}
+
+// RaiseForWrite precedes the answer to an extending write around the page cache. The writer raises the size only when it
+// runs again, and until then the kernel would take it from the answer to a stat. Doing so the kernel clears the rest of
+// the last page, perhaps so late that the page has the next append.
+func (n *Invalidator) RaiseForWrite(ctx context.Context, o *Inode, end int64) {
+	if end%PageSize != 0 && o.PageCached() {
+		caller.Waits(ctx)
+		n.sendSize(o, end) // not noted in size.raised: an O_TRUNC does not wait for the write
 	}
-	return true
 }
 
 // RaiseOnly is Raise without a drop of its own, which may have to wait for the request in work.
