@@ -238,8 +238,13 @@ func (x *trial) changedNoMore() (got, plain listing) {
 	if len(differ) > 0 {
 		imitated := x.commands.list()
 		for _, p := range differ {
-			if !got[p].same(imitated[p]) {
-				x.fail("set what system calls could not: %s is %v, not %v", p, got[p], imitated[p])
+			can := imitated[p]
+			// The tool may keep owners that cp has changed for good, because noowner shows it other ones.
+			if e, was := got[p], x.before[p]; e.ino == was.ino && e.uid == was.uid && e.gid == was.gid {
+				can.uid, can.gid = was.uid, was.gid
+			}
+			if !got[p].same(can) {
+				x.fail("set what system calls could not: %s is %v, not %v", p, got[p], can)
 			}
 		}
 	}
