@@ -23,7 +23,7 @@ type copying struct {
 	from   shownSide // of view
 	only   []item    // the names of the source that are copied; nil: all
 	source uint32    // in view
-	parent uint32    // in view: gives goal and trash time with CopyPlain
+	parent uint32    // in view
 	all    bool      // who wants it may read everything, and keep all owners
 
 	who     *access.Caller // of a CheckedSnapshot, on the view; nil: the rules are those of the released op
@@ -58,6 +58,39 @@ type level struct {
 	to   uint32
 	edge uint32 // its name in view; 0: the source itself
 	next uint64 // place in the directory, or index in the file, where it goes on
+	into destination
+}
+
+// destination is the directory whose group, and with CopyPlain whose class and trash time, new inodes inherit.
+type destination struct {
+	dir   uint32 // in view
+	below bool   // they land in a new directory below it
+}
+
+// destination is that of the next inode.
+func (c *copying) destination() destination {
+	if len(c.levels) == 0 {
+		return destination{dir: c.parent}
+	}
+	return c.levels[len(c.levels)-1].into
+}
+
+// destinationIn is the destination of the names in the next directory, whose own name is edge in the view. Only the
+// living tree has an index of names.
+func (c *copying) destinationIn(s *State, edge uint32) destination {
+	v, up, name := c.view.s, c.destination(), c.op.Name
+	if edge != 0 {
+		name = string(v.nameOf(v.edges.at(edge)))
+	}
+	if up.below || name == intoParent || c.op.How&CopyInherit == 0 {
+		return up
+	}
+	if there := s.lookup(up.dir, name); there != 0 {
+		if dir, isDir := v.dirOf(s.numberOf(s.edges.at(there).child)); isDir {
+			return destination{dir: dir}
+		}
+	}
+	return destination{dir: up.dir, below: true}
 }
 
 // Copying is how far a snapshot is.
@@ -247,7 +280,7 @@ func (c *copying) enter(s *State, from, edge uint32) {
 	if c.from.inode(from).kind() == inode.File && c.withheld(from) {
 		return
 	}
-	c.levels = append(c.levels, level{from: from, to: c.inode(s, from), edge: edge})
+	c.levels = append(c.levels, level{from: from, to: c.inode(s, from), edge: edge, into: c.destinationIn(s, edge)})
 }
 
 // leave gives what is whole its name.
@@ -317,9 +350,9 @@ func (c *copying) inode(s *State, source uint32) uint32 {
 	t := *v.traitsOf(&src)
 	c.hollow = c.hollow || v.Trash().hollow(from)
 	slot := s.newInode(s.freshInode(), src.kind(), src.perm(), c.now)
-	n := s.inodes.mut(slot)
+	n, up := s.inodes.mut(slot), v.inodes.at(c.destination().dir)
 	n.btime = o.Time
-	n.goal = v.classes.inherited(v.inodes.at(c.parent).goal, src.kind())
+	n.goal = v.classes.inherited(up.goal, src.kind())
 	if o.How&CopyPlain == 0 {
 		n.atime, n.mtime, n.ctime = src.atime, src.mtime, src.ctime
 		if c.mayGiveClass(src.goal) {
@@ -343,7 +376,7 @@ func (c *copying) inode(s *State, source uint32) uint32 {
 		t.setExtra(0)
 	}
 	if o.How&CopyPlain != 0 {
-		t.trash = v.traitsOf(v.inodes.at(c.parent)).trash
+		t.trash = v.traitsOf(up).trash
 		if src.kind() != inode.Symlink {
 			n.setPerm(n.perm() &^ (o.Umask & 0o777))
 		}

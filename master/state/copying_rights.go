@@ -98,7 +98,7 @@ func (c *copying) mayGiveClass(number uint8) bool {
 func (c *copying) attributes(s *State, slot, from uint32, t *traits) {
 	const suid, sgid = 0o4000, 0o2000
 	v, who, n := c.view.s, c.who, s.edit(slot)
-	src, up := v.common(from), v.common(c.parent)
+	src, up := v.common(from), v.common(c.destination().dir)
 	plain := c.op.How&CopyPlain != 0
 	if plain || !who.MayGiveUser(src.Uid) {
 		t.uid = who.Uid

@@ -31,6 +31,7 @@ const (
 	CopyReplace             // files that are in the way are replaced
 	CopyDiscard             // those go to the trash, if they have a trash time
 	CopyMirrors             // a mirror that is receiving is copied as its readers see it
+	CopyInherit             // what is merged inherits not from Parent, but from where it lands, as that was at the start
 )
 
 // maxGroups is how many groups a process can have on Linux.
@@ -55,7 +56,8 @@ func (o *Snapshot) Fields(c *codec.Codec) {
 
 func (o *Snapshot) String() string {
 	return fmt.Sprintf("SNAPSHOT(%d,%d,%s,%s,%04o,%d,%d,%s,%d,%d)", o.Source, o.Parent, escape(o.Name),
-		flags("plrtm", o.How&CopyPlain != 0, o.How&CopyLinks != 0, o.How&CopyReplace != 0, o.How&CopyDiscard != 0, o.How&CopyMirrors != 0),
+		flags("plrtmi", o.How&CopyPlain != 0, o.How&CopyLinks != 0, o.How&CopyReplace != 0, o.How&CopyDiscard != 0,
+			o.How&CopyMirrors != 0, o.How&CopyInherit != 0),
 		o.Umask, o.Uid, o.Gid, list(o.Groups), o.Time, o.Most)
 }
 

@@ -38,8 +38,11 @@ func (r *request) startOp() state.Op {
 	if m.host.MastersHave(wire.Trash) {
 		op.How |= state.CopyDiscard
 	}
-	if m.host.MastersHave(wire.Release5) && state.MirrorsOf(m.st).Any() {
-		op.How |= state.CopyMirrors
+	if m.host.MastersHave(wire.Release5) {
+		op.How |= state.CopyInherit
+		if state.MirrorsOf(m.st).Any() {
+			op.How |= state.CopyMirrors
+		}
 	}
 	if m.host.MastersHave(wire.CheckedCopies) {
 		return &state.CheckedSnapshot{Snapshot: *op, Dropped: a.Dropped}
