@@ -56,6 +56,33 @@ func TestToolsAgainstCommands(t *testing.T) {
 	})
 }
 
+// TestCloneInheritsGroups merges files of a group that the user is not in with directories of which some are setgid.
+func TestCloneInheritsGroups(t *testing.T) {
+	x := newTwinGround(start(t, "--servers", "1", "--goal", "1", "--sync", "quorum")).trial(t, 1)
+	for _, w := range []*twin{x.tool, x.commands} {
+		w.must(os.MkdirAll(w.top, 0o755))
+		made := w.run(superuser, "sh", "-ec", fmt.Sprintf(`umask 0
+			mkdir -p s/own/shared/new d/own/shared
+			touch s/f s/own/f s/own/shared/f s/own/shared/new/f
+			chown -R %d:0 s d
+			chgrp %d d d/own/shared
+			chmod g+s d d/own/shared`, w.id(ann), w.id(foreign)))
+		if !made.ok {
+			t.Fatal(made.err)
+		}
+	}
+	x.user = ann
+	if !x.varve("clone", "s/", "d").ok || !x.run(x.commands, "cp", "-aT", "s", "d").ok {
+		x.fail("a copy has failed")
+	}
+	got, plain := x.tool.list(), x.commands.list()
+	for p, want := range map[string]uint32{"d/f": foreign, "d/own/f": ann, "d/own/shared/f": foreign, "d/own/shared/new/f": foreign} {
+		if got[p].gid != want || plain[p].gid != want {
+			x.fail("%s is %v, and by cp %v; want group %d", p, got[p], plain[p], want)
+		}
+	}
+}
+
 // twinGround is a cluster with a directory for each of the twins, and a mount of each of those.
 type twinGround struct {
 	c      *cluster
@@ -239,9 +266,9 @@ func (x *trial) changedNoMore() (got, plain listing) {
 		imitated := x.commands.list()
 		for _, p := range differ {
 			can := imitated[p]
-			// The tool may keep owners that cp has changed for good, because noowner shows it other ones.
-			if e, was := got[p], x.before[p]; e.ino == was.ino && e.uid == was.uid && e.gid == was.gid {
-				can.uid, can.gid = was.uid, was.gid
+			// noowner shows cp other owners, and it sets those for good.
+			if e := got[p]; x.before.has(inode.NoOwner) && x.ownersLeftAlone(p, e) {
+				can.uid, can.gid = e.uid, e.gid
 			}
 			if !got[p].same(can) {
 				x.fail("set what system calls could not: %s is %v, not %v", p, got[p], can)
@@ -249,6 +276,18 @@ func (x *trial) changedNoMore() (got, plain listing) {
 		}
 	}
 	return got, plain
+}
+
+// ownersLeftAlone tells whether a path has the owners that it had, or is new and has those that a setgid directory gives.
+func (x *trial) ownersLeftAlone(p string, e entry) bool {
+	if was := x.before[p]; e.ino == was.ino {
+		return e.uid == was.uid && e.gid == was.gid
+	}
+	up := filepath.Dir(p)
+	for x.before[up].kind == 0 {
+		up = filepath.Dir(up)
+	}
+	return e.uid == x.user && x.before[up].mode&0o2000 != 0 && e.gid == x.before[up].gid
 }
 
 // cpRefused finds the complaints of cp about what it was to copy. That it may not replace a file which is unchanged, or

@@ -93,6 +93,11 @@ type listing map[string]entry
 
 func (l listing) paths() []string { return slices.Sorted(maps.Keys(l)) }
 
+// has tells whether any inode has a flag.
+func (l listing) has(flag inode.Extra) bool {
+	return slices.ContainsFunc(l.paths(), func(p string) bool { return l[p].flags&flag != 0 })
+}
+
 // below lists the paths of some kinds, or of all, in a directory of the tree, with that one.
 func (l listing) below(dir string, kinds ...inode.Kind) []string {
 	return slices.DeleteFunc(l.paths(), func(p string) bool {
