@@ -61,5 +61,6 @@ func (s *shelf) forgetDeparted(now time.Time) {
 	defer s.mu.Unlock()
 	if l := s.lookup.Load(); slices.ContainsFunc(l.departed, old) {
 		s.lookup.Store(&lookup{disks: l.disks, departed: slices.DeleteFunc(slices.Clone(l.departed), old)})
+		s.placer.reset()
 	}
 }

@@ -51,6 +51,15 @@ type placer struct {
 	parts map[uint64]*turns // among some of them, by the sum of their identities
 }
 
+// reset lets go of all disks, and begins the turns anew. Those among a set that is never named again would keep a disk
+// that has left, with its index, in memory.
+func (p *placer) reset() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.turns, p.parts = turns{}, nil
+	p.last.Store(nil)
+}
+
 // turns is where the next chunks go among one set of disks.
 type turns struct {
 	turn roundRobin[*disk]

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -140,7 +141,7 @@ func (v *reservations) heldBack(d *disk, now time.Time) (bytes uint64) {
 	return bytes
 }
 
-// told notes what masters are told of the disks.
+// told notes what masters are told of the disks, and ends the reservations on those that do not serve.
 func (v *reservations) told(disks []*disk, states []wire.Disk) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -155,6 +156,7 @@ func (v *reservations) told(disks []*disk, states []wire.Disk) {
 		}), a)
 	}
 	v.plenty = plenty
+	maps.DeleteFunc(v.chunks, func(_ chunk.ID, o *reservation) bool { return !o.disk.ok() })
 }
 
 // written takes what the disk has got for a chunk off its reservation.
