@@ -359,6 +359,12 @@ func TestGivenUpMemory(t *testing.T) {
 	l.st.keep = 10_000
 	for i := range 300 {
 		fill(t, l, i, 1)
+		l.st.mu.RLock()
+		bytes := l.st.bytes
+		l.st.mu.RUnlock()
+		if bytes > 11_250 {
+			t.Fatalf("entries take %d bytes, over an eighth more than the %d that are to be kept", bytes, l.st.keep)
+		}
 	}
 	var given []weak.Pointer[raftpb.Entry]
 	l.st.mu.RLock()

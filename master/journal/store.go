@@ -39,7 +39,7 @@ type termRun = position
 // has written; raft and Compact read and cut it.
 type store struct {
 	dir  files.Dir
-	keep int // bytes that recent may take; twice as many are tolerated
+	keep int // bytes that recent may take; an eighth more is tolerated
 
 	mu    sync.RWMutex
 	hard  hard
@@ -319,12 +319,12 @@ func (s *store) truncateLocked(i uint64) {
 func (s *store) recentLocked(e *raftpb.Entry) {
 	s.recent = append(s.recent, e)
 	s.bytes += cost(e)
-	if s.bytes > 2*s.keep {
+	if s.bytes > s.keep+s.keep/8 {
 		s.shrinkLocked()
 	}
 }
 
-// shrinkLocked drops the older half of recent. The rest is copied, so that the
+// shrinkLocked drops the oldest of recent. The rest is copied, so that the
 // array does not hold what was dropped.
 func (s *store) shrinkLocked() {
 	k := 0
