@@ -54,13 +54,23 @@ func (s *Server) resendTo(d *disk) {
 	}
 }
 
-// forgetDeparted lets go of the disks that have left long ago.
-func (s *shelf) forgetDeparted(now time.Time) {
+// forgetDeparted lets go of the disks that have left long ago. Whatever points to one keeps its index in memory.
+func (s *Server) forgetDeparted(now time.Time) {
+	if s.shelf.forgetDeparted(now) {
+		s.shelf.placer.reset()
+		s.lending.forget()
+	}
+}
+
+// forgetDeparted takes those disks out of the lookup, and reports whether there were any.
+func (s *shelf) forgetDeparted(now time.Time) bool {
 	old := func(p departure) bool { return now.Sub(p.at) > departedFor }
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l := s.lookup.Load(); slices.ContainsFunc(l.departed, old) {
-		s.lookup.Store(&lookup{disks: l.disks, departed: slices.DeleteFunc(slices.Clone(l.departed), old)})
-		s.placer.reset()
+	l := s.lookup.Load()
+	if !slices.ContainsFunc(l.departed, old) {
+		return false
 	}
+	s.lookup.Store(&lookup{disks: l.disks, departed: slices.DeleteFunc(slices.Clone(l.departed), old)})
+	return true
 }

@@ -1,6 +1,8 @@
 package chunkd
 
 import (
+	"os"
+	"path/filepath"
 	"runtime"
 	"testing"
 	"time"
@@ -23,20 +25,36 @@ func TestDepartedDiskIsFreed(t *testing.T) {
 		"a small file":            func(u *user, _ uint64) { write(u, 100) },
 		"a large file":            func(u *user, _ uint64) { write(u, smallChunk) },
 		"a file for a named disk": func(u *user, disk uint64) { write(u, 100, disk) },
+		"a lent file": func(u *user, _ uint64) {
+			write(u, 100)
+			u.lies(id, data(100, 1), 1)
+		},
 		"a reservation": func(u *user, _ uint64) {
 			u.expect("space", &wire.ReserveSpace{Chunk: id, Bytes: 4096, Token: sign(wire.Token{Chunk: id, Version: 1, Write: true})}, status.OK)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			s := start(t, newMaster(t), t.TempDir())
-			ready(t, s)
-			work(use(t, s), s.shelf.all()[0].id)
-			store := weak.Make(s.shelf.all()[0].store)
-			next := t.TempDir()
-			must(t, s.Reload([]string{s.shelf.all()[0].path, next}))
-			must(t, s.Reload([]string{next}))
-			s.shelf.forgetDeparted(time.Now().Add(2 * departedFor))
-			eventually(t, "the store is freed", func() bool { runtime.GC(); return store.Value() == nil })
-		})
+		for how, leave := range map[string]func(t *testing.T, s *Server, dir string){"taken out": takeOut, "replaced": replaceDisk} {
+			t.Run(name+"/"+how, func(t *testing.T) {
+				dir := t.TempDir()
+				s := start(t, newMaster(t), dir)
+				ready(t, s)
+				work(use(t, s), s.shelf.at(dir).id)
+				store := weak.Make(s.shelf.at(dir).store)
+				must(t, s.Reload([]string{dir, t.TempDir()}))
+				leave(t, s, dir)
+				s.forgetDeparted(time.Now().Add(2 * departedFor))
+				eventually(t, "the store is freed", func() bool { runtime.GC(); return store.Value() == nil })
+			})
+		}
 	}
+}
+
+func takeOut(t *testing.T, s *Server, _ string) { must(t, s.Reload([]string{s.shelf.all()[1].path})) }
+
+func replaceDisk(t *testing.T, s *Server, dir string) {
+	must(t, os.Rename(dir, filepath.Join(t.TempDir(), "away")))
+	eventually(t, "the disk is missed", func() bool { return !s.shelf.at(dir).ok() })
+	must(t, os.Mkdir(dir, 0o700))
+	must(t, os.WriteFile(filepath.Join(dir, newDiskName), nil, 0o600))
+	eventually(t, "the new one serves", func() bool { return s.shelf.at(dir).ok() })
 }

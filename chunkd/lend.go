@@ -21,19 +21,21 @@ type lending struct {
 	desk *handover.Desk // nil: it could not be opened
 
 	mu    sync.Mutex
-	files []lent // by number
+	files map[uint32]lent // by number
 	known map[engine.File]uint32
+	next  uint32 // no number is given twice: mounts keep descriptors by it
 }
 
 // lent is a file that a place has named. base is where it begins in what Lend opens.
 type lent struct {
 	file engine.Lender
 	base int64
+	disk *disk
 }
 
 // openLending opens the desk. Without one everybody reads over the network.
 func (s *Server) openLending() {
-	s.lending.known = make(map[engine.File]uint32)
+	s.lending.files, s.lending.known = make(map[uint32]lent), make(map[engine.File]uint32)
 	if s.cfg.NoLending {
 		return
 	}
@@ -53,7 +55,7 @@ func (l *lending) close() error {
 }
 
 // number returns a file's number, and where it begins in what will be handed out.
-func (l *lending) number(f engine.File) (n uint32, base int64, err error) {
+func (l *lending) number(d *disk, f engine.File) (n uint32, base int64, err error) {
 	l.mu.Lock()
 	n, ok := l.known[f]
 	if ok {
@@ -77,10 +79,22 @@ func (l *lending) number(f engine.File) (n uint32, base int64, err error) {
 	if n, ok := l.known[f]; ok {
 		return n, base, nil
 	}
-	n = uint32(len(l.files))
-	l.files = append(l.files, lent{lender, base})
-	l.known[f] = n
+	n = l.next
+	l.next++
+	l.files[n], l.known[f] = lent{lender, base, d}, n
 	return n, base, nil
+}
+
+// forget lets go of the files of disks that do not serve any more.
+func (l *lending) forget() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for f, n := range l.known {
+		if !l.files[n].disk.ok() {
+			delete(l.known, f)
+			delete(l.files, n)
+		}
+	}
 }
 
 // places answers Places, from memory.
@@ -138,7 +152,7 @@ func (s *Server) find(m *wire.Places, reply *placesReply) error {
 	for i := range reply.list {
 		p := &reply.list[i]
 		if p.File != last {
-			if n, base, err = s.lending.number(p.File); err != nil {
+			if n, base, err = s.lending.number(d, p.File); err != nil {
 				return err
 			}
 			last = p.File
@@ -179,9 +193,7 @@ func (l *lending) promise(c *link.Conn, numbers []uint32) (p handover.Promise, e
 	l.mu.Lock()
 	files := make([]engine.Lender, len(numbers))
 	for i, n := range numbers {
-		if uint64(n) < uint64(len(l.files)) {
-			files[i] = l.files[n].file
-		}
+		files[i] = l.files[n].file
 	}
 	l.mu.Unlock()
 	for i, f := range files {

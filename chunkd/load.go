@@ -62,7 +62,7 @@ func (l *load) tell(ctx context.Context, a *agent, c *link.Conn) error {
 	}
 	err := a.call(ctx, c, l.take())
 	if status.CodeOf(err) == status.Unsupported {
-		l.none, err = true, nil
+		l.none, l.last, err = true, nil, nil // last would keep the stores of disks that leave
 	}
 	return err
 }

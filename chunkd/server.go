@@ -182,7 +182,7 @@ func (s *Server) probe() {
 		case <-t.C:
 			if n%shareEvery == 0 {
 				s.shareCache()
-				s.shelf.forgetDeparted(time.Now())
+				s.forgetDeparted(time.Now())
 				s.guests.sweep(time.Now())
 			}
 			for _, d := range s.shelf.alive() {
