@@ -13,7 +13,7 @@ import (
 )
 
 // Adopter gives the files of a restored backup the chunks that the lost history has made of theirs. While chunks are
-// missing, it searches the unknown ones by their origins, again whenever a chunkserver has reported.
+// missing, it searches the unknown ones by their origins, again whenever there is a new occasion.
 //
 // A chunk that has the very bytes of a missing one goes to all its files. One that was written since goes only to the
 // file for which it was made, and of several the latest: those are adopted when the search has seen all.
@@ -80,10 +80,11 @@ type occasion struct {
 	reports uint64 // that chunkservers have completed, plus 1
 	present bool   // no chunkserver is away
 	disks   int    // that are away
+	leases  uint64 // see Recovery.oldLeases
 }
 
 func (a *Adopter) occasion() occasion {
-	return occasion{a.servers.reports + 1, !a.servers.Missing(), a.recovery.disks.Away()}
+	return occasion{a.servers.reports + 1, !a.servers.Missing(), a.recovery.disks.Away(), a.recovery.oldLeases}
 }
 
 func (a *Adopter) worthwhile() bool { return a.wantsSuccessors() || a.wantsOldCopies() }

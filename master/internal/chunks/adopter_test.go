@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -146,6 +147,47 @@ func TestRestoreOfABackupDuringAConversion(t *testing.T) {
 	c.restore(backup)
 	c.wantStripe(ino, ec42)
 	c.wantStored(6)
+}
+
+// The session of a lease in the backup ends long after the first search, which has had to leave its chunk alone. The
+// chunk is not taken for unwritten, even when nothing waits any more for searches that fail.
+func TestRestoreOfABackupDuringAWrite(t *testing.T) {
+	for name, prepare := range map[string]func(*cluster) inode.Ino{
+		"new chunk": (*cluster).emptyFile,
+		"copies":    func(c *cluster) inode.Ino { return c.written(fileSize) },
+		"overlay":   (*cluster).coded,
+	} {
+		for _, failing := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", failing), func(t *testing.T) {
+				c := originCluster(t, 6, "2", "ec(4,2)")
+				ino := prepare(c)
+				loc := c.lease(newMount, ino)
+				c.writeCopies(loc, fileSize)
+				c.follow(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: fileSize}}})
+				backup := c.backup()
+				c.commit(ino, loc, fileSize, true)
+				c.pass(time.Hour)
+				c.restore(backup)
+				c.pass(time.Minute)
+				_, err := c.unknown(wire.UnknownArgs{Remove: true})
+				wantCode(t, "while the lease is open", err, status.Busy)
+				if c.host.closed = true; failing {
+					c.hold(wire.KindClone)
+				}
+				if c.Recovery.StartFile(session, ino, false); failing {
+					if c.pass(10 * time.Minute); c.readable(ino) {
+						t.Fatal("the file shows zeros")
+					}
+					c.hold(0)
+					c.pass(30 * time.Minute)
+				}
+				if c.pass(2 * time.Second); c.Adopter.adopted != 1 || c.Unknown.Count() > 0 || c.Recovery.Len() > 0 {
+					t.Fatalf("%d adopted, %d unknown, %d in recovery", c.Adopter.adopted, c.Unknown.Count(), c.Recovery.Len())
+				}
+				c.wantStripe(ino, ec42)
+			})
+		}
+	}
 }
 
 // What was written since goes to the file that has written it, and to no other.

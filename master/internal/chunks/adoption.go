@@ -65,27 +65,17 @@ func (a *Adopter) lost(c *state.ChunkInfo) bool {
 	switch {
 	case c.Part || c.Reserved || c.Lease != 0 && !a.recovery.Has(c.ID):
 		return false
-	case !c.Bare && a.gone(c.ID):
+	case !c.Bare && a.replicas.absent(c.ID):
 		return true
 	}
 	t, coded := a.stripes().Of(c.ID)
-	return coded && !a.readable(&t)
+	return coded && !a.replicas.decodable(&t)
 }
 
 // bears reports whether a chunk has the stripe with that first part, and can read it: an overlay is of no use without.
 func (a *Adopter) bears(id, first chunk.ID) bool {
 	t, coded := a.stripes().Of(id)
-	return coded && t.IDs[0] == first && a.readable(&t)
-}
-
-func (a *Adopter) readable(t *state.Stripe) bool {
-	return len(slices.DeleteFunc(slices.Clone(t.List()), a.gone)) >= int(t.K)
-}
-
-func (a *Adopter) gone(id chunk.ID) bool {
-	return !slices.ContainsFunc(a.replicas.plan.Copies(id), func(k placement.CopyInfo) bool {
-		return k.Up && k.State != placement.Stale
-	})
+	return coded && t.IDs[0] == first && a.replicas.decodable(&t)
 }
 
 // sources lists the copies that are cloned, for each part or for the one chunk; nil: they are too few.

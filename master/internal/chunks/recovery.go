@@ -26,6 +26,10 @@ type Recovery struct {
 	versions *versions
 
 	table *reconcile.Table
+
+	// oldLeases counts the recoveries of leased chunks from before the last Leap. The Adopter leaves a chunk alone while
+	// a mount may write it, and so must search again before the lease ends.
+	oldLeases uint64
 }
 
 func newRecovery(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, v *versions) *Recovery {
@@ -49,6 +53,8 @@ func (r *Recovery) start(id chunk.ID) *reconcile.Lost {
 		info, _ := r.host.State().Chunk(id)
 		if info.Lease == 0 {
 			info.Ino = 0 // it had no writer
+		} else if state.TermsOf(r.host.State()).BeforeLeap(id) {
+			r.oldLeases++
 		}
 		r.replicas.tokens.endLease(id, true)
 		lost = r.table.Add(id, info.Ino, r.nanos())
@@ -201,7 +207,11 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 			}
 		})
 	case reconcile.EndLease:
-		r.endLease(lost, 0, nil)
+		if r.mayBeReplaced(lost.ID) {
+			r.abandon(lost, f)
+		} else {
+			r.endLease(lost, 0, nil)
+		}
 	case reconcile.Abandon:
 		r.abandon(lost, f)
 	}
@@ -247,7 +257,7 @@ func (r *Recovery) abandon(lost *reconcile.Lost, f *reconcile.Facts) {
 // that of the grant at version 1. So it takes one member without a copy that has never lost one, nor lacks a disk.
 func (r *Recovery) unwritten(lost *reconcile.Lost) bool {
 	c, _ := r.host.State().Chunk(lost.ID)
-	if !c.Coded || !c.Fresh || c.Version != 1 || r.versions.ahead(c.ID) {
+	if !c.Coded || !c.Fresh || c.Version != 1 || r.versions.ahead(c.ID) || r.mayBeReplaced(c.ID) {
 		return false
 	}
 	set, valid, witness := r.replicas.plan.LeaseSet(c.ID), r.replicas.Valid(c.ID), false
@@ -259,6 +269,14 @@ func (r *Recovery) unwritten(lost *reconcile.Lost) bool {
 		witness = witness || !lacks && slices.Contains(set, a.Server) && slices.Contains(valid, a.Server)
 	}
 	return witness
+}
+
+// mayBeReplaced reports whether a fresh chunk may lack copies because a lost history has converted it, and not because
+// it was never written. It must then keep its number, by which the Adopter finds the successor.
+func (r *Recovery) mayBeReplaced(id chunk.ID) bool {
+	terms := state.TermsOf(r.host.State())
+	t, coded := r.stripes().Of(id)
+	return terms.KeepsUnknown() && terms.BeforeLeap(id) && (!coded || !r.replicas.decodable(&t))
 }
 
 // logNote logs what a note says, with an operation that every version knows. The capabilities on the file are revoked,

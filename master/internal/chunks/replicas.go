@@ -274,3 +274,15 @@ func (r *Replicas) Describe(id chunk.ID) []wire.CopyInfo {
 	}
 	return list
 }
+
+// decodable reports whether enough parts of a stripe can be read.
+func (r *Replicas) decodable(t *state.Stripe) bool {
+	return len(slices.DeleteFunc(slices.Clone(t.List()), r.absent)) >= int(t.K)
+}
+
+// absent reports whether no chunkserver that is up has a current copy.
+func (r *Replicas) absent(id chunk.ID) bool {
+	return !slices.ContainsFunc(r.plan.Copies(id), func(k placement.CopyInfo) bool {
+		return k.Up && k.State != placement.Stale
+	})
+}

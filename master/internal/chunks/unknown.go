@@ -68,8 +68,20 @@ func (u *Unknown) refusal(args *wire.UnknownArgs) error {
 	case u.census.Counts().Missing > 0:
 		return status.Errorf(status.Busy, "files lack chunks ('varve missing'), and the unknown ones may have their bytes; "+
 			"remove or repair those files first, or say --force")
+	case u.leasedWithoutCopy():
+		return status.Errorf(status.Busy, "files that were being written during the backup may need them; "+
+			"wait until the sessions of the mounts that have not come back are closed, or say --force")
 	}
 	return nil
+}
+
+// leasedWithoutCopy reports whether a chunk may get a successor when its lease ends. It does not count as missing yet.
+func (u *Unknown) leasedWithoutCopy() (found bool) {
+	u.host.State().Leases(func(c state.ChunkInfo) bool {
+		found = found || u.recovery.mayBeReplaced(c.ID) && u.replicas.absent(c.ID)
+		return !found
+	})
+	return found
 }
 
 // remove deletes the unknown chunks, some in each turn of the loop. The next leader finds the rest as orphans.
