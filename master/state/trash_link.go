@@ -100,10 +100,14 @@ func (t Trash) swapInode(x, slot uint32) (old uint32) {
 
 // adopt puts a file that has lost its last name, in the directory from, in the place of the newest link to it; false:
 // there is none. If it was written after that link was removed, only its owner may read it there. Root on a confined
-// host is any owner, so a link that would bring such a file into the root of a credential is given up instead.
+// host is any owner, so a link that would bring such a file into the root of a credential is given up instead. But not
+// the link r.Ino, which a rename is about to move out of the trash, to the very name that the file has lost.
 func (t Trash) adopt(file, from uint32, hold []uint64, r *Result) bool {
 	s, x := t.s, t.referrer(file)
 	for ; x != 0 && !t.unchanged(x) && entersRoot(s, from, t.at(x).dir); x = t.referrer(file) {
+		if s.numberOf(t.at(x).inode) == r.Ino {
+			break
+		}
 		last, count := r.Last, r.Count // they are of the file
 		s.giveUp(t.edge(x), r)
 		r.Last, r.Count = last, count

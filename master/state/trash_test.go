@@ -299,6 +299,17 @@ func TestRemovedLinks(t *testing.T) {
 			t.Errorf("%+v", a)
 		}
 	})
+	t.Run("it leaves the root of a credential for the last name of its file", func(t *testing.T) {
+		c, file := begin(t)
+		grow(c, file)
+		c.do(&SetAttr{Ino: file, Valid: inode.SetTrash})
+		c.do(&AddCredential{Name: "a", Key: auth.PublicKey{1}, Rule: auth.Rule{Root: c.at("/pub")}})
+		c.mv("~/pub/f", "/priv/f")
+		if a, _ := c.kept.Attr(c.at("/priv/f")); a.Ino != file || a.Size != 5 || a.Nlink != 1 {
+			t.Errorf("%+v", a)
+		}
+		c.has("~/pub")
+	})
 	t.Run("it has what was written before its removal, and committed later", func(t *testing.T) {
 		c, file := begin(t)
 		link := c.at("~/pub/f")
