@@ -77,8 +77,9 @@ func (u *Unknown) refusal(args *wire.UnknownArgs) error {
 
 // leasedWithoutCopy reports whether a chunk may get a successor when its lease ends. It does not count as missing yet.
 func (u *Unknown) leasedWithoutCopy() (found bool) {
+	terms := state.TermsOf(u.host.State())
 	u.host.State().Leases(func(c state.ChunkInfo) bool {
-		found = found || u.recovery.mayBeReplaced(c.ID) && u.replicas.absent(c.ID)
+		found = found || terms.KeepsUnknown() && terms.BeforeLeap(c.ID) && u.replicas.absent(c.ID)
 		return !found
 	})
 	return found
