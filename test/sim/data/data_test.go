@@ -29,7 +29,7 @@ var worlds = []struct {
 	{"keys", 200, Run, []uint64{213, 238, 435, 499, 1195, 195350846308367}},
 	{"credentials", 100, RunWithCredentials, []uint64{133, 288, 951, 1643}},
 	{"stripes", 100, RunWithStripes, []uint64{106, 322}},
-	{"disasters", 60, RunWithDisasters, []uint64{61, 62, 76, 110, 136, 456, 1123, 185304694915072}},
+	{"disasters", 60, RunWithDisasters, []uint64{61, 62, 76, 110, 136, 456, 656, 1123, 185304694915072}},
 	{"snapshots", 36, RunWithSnaps, nil},
 	{"sharing", 15, RunWithSharing, nil},
 	{"parallel", 48, RunInParallel, []uint64{4103, 4797, 7933}},

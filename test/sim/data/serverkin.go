@@ -34,6 +34,9 @@ func (s *server) common(r *link.Request) {
 		r.Fail(err)
 		return
 	}
+	if s.w.kinAsked != nil { // the master does not ask again about a family that it remembers
+		s.w.kinAsked(s.h, m.Of.Chunk)
+	}
 	var with []segment.Ref
 	for _, k := range m.With {
 		with = append(with, refOf(k))
