@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
@@ -65,11 +66,13 @@ func TestAllocs(t *testing.T) {
 		{"write a block and wait", 2, func() { write(1, block, nil, 512) }},
 		{"write 512 KiB with sums and wait", 1, func() { write(2, large, largeSums, 16) }},
 	} {
-		// The count is of the whole process. What the store does meanwhile in the background only adds to it.
-		n := testing.AllocsPerRun(200, c.call)
-		for round := 0; round < 4 && n > c.most; round++ {
-			n = min(n, testing.AllocsPerRun(200, c.call))
+		// The count is of the whole process. A mean would include the sealing and cleaning of segments.
+		counts := make([]float64, 101)
+		for run := range counts {
+			counts[run] = testing.AllocsPerRun(1, c.call)
 		}
+		slices.Sort(counts)
+		n := counts[len(counts)/2]
 		t.Logf("%s: %v allocations", c.name, n)
 		if n > c.most {
 			t.Errorf("%s: %v allocations, at most %v are allowed", c.name, n, c.most)
