@@ -3,7 +3,6 @@ package fuse
 import (
 	"log/slog"
 
-	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
@@ -13,19 +12,31 @@ import (
 
 // MetaServer serves a meta mount.
 type MetaServer struct {
-	server     *gofuse.Server
 	dir        string
 	connection uint32
+	ended      chan struct{} // from then on dir and connection may be another mount's
 }
 
 // Dir is the mount point.
 func (s *MetaServer) Dir() string { return s.dir }
 
 // Serve returns when it is unmounted.
-func (s *MetaServer) Serve() { s.server.Wait() }
+func (s *MetaServer) Serve() { <-s.ended }
+
+func (s *MetaServer) hasEnded() bool {
+	select {
+	case <-s.ended:
+		return true
+	default:
+		return false
+	}
+}
 
 // Unmount unmounts if nobody uses it.
 func (s *MetaServer) Unmount() error {
+	if s.hasEnded() {
+		return nil
+	}
 	if !isMountedOn(s.dir, s.connection) { // a program keeps it after umount -l
 		return unix.EBUSY
 	}
@@ -34,6 +45,9 @@ func (s *MetaServer) Unmount() error {
 
 // Abort takes it away from those who use it.
 func (s *MetaServer) Abort() error {
+	if s.hasEnded() {
+		return nil
+	}
 	if !isMountedOn(s.dir, s.connection) {
 		return AbortConnection(s.connection)
 	}
@@ -51,5 +65,10 @@ func MountMeta(cl *client.Client, dir, source string, o Options, log *slog.Logge
 		return nil, err
 	}
 	m, _ := mountedOn(dir)
-	return &MetaServer{server, dir, m.minor}, nil
+	s := &MetaServer{dir: dir, connection: m.minor, ended: make(chan struct{})}
+	go func() {
+		defer close(s.ended)
+		server.Wait()
+	}()
+	return s, nil
 }

@@ -85,6 +85,9 @@ func probe(dir string, patience time.Duration) error {
 // removeDead breaks the connection of a dead mount, so that all who wait for it
 // get an error, and takes it from the tree.
 func removeDead(dir string, minor uint32) error {
+	if !isMountedOn(dir, minor) { // somebody else was quicker
+		return nil
+	}
 	// fusectl first: it needs no path that leads to the mount. Without it MNT_FORCE
 	// must do alone.
 	_ = AbortConnection(minor)
@@ -105,6 +108,7 @@ func connectionFile(minor uint32) string {
 
 // AbortConnection breaks a connection through fusectl, which many machines have not
 // mounted: then it is, for the moment. os.ErrNotExist: there is no such connection.
+// The caller must know that it still stands: the kernel gives its number to the next mount.
 func AbortConnection(minor uint32) error {
 	err := os.WriteFile(connectionFile(minor), []byte("1"), 0)
 	if !errors.Is(err, os.ErrNotExist) {

@@ -54,10 +54,8 @@ func (s *Server) unmountHere(flags int) error {
 	if !isMountedOn(s.dir, s.fs.store.Mount.Connection) {
 		return nil
 	}
-	select {
-	case <-s.conn.Dead(): // its number may be another mount's
+	if !s.conn.Stands() { // its number may be another mount's
 		return nil
-	default:
 	}
 	switch err := unix.Unmount(s.dir, flags|unix.UMOUNT_NOFOLLOW); err {
 	case unix.EPERM:
@@ -159,10 +157,8 @@ func (s *Server) Unwritten() []inode.Ino {
 
 // breakConnection ends the connection to the kernel if it still stands.
 func (s *Server) breakConnection() error {
-	select {
-	case <-s.conn.Dead():
+	if timeout.Within(unmountPause, s.conn.Dead()) || !s.conn.Stands() {
 		return nil
-	case <-time.After(unmountPause):
 	}
 	err := AbortConnection(s.fs.store.Mount.Connection)
 	if errors.Is(err, os.ErrNotExist) {

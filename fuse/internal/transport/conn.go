@@ -159,6 +159,18 @@ func (r *Conn) Serve() {
 // Dead is closed when the connection to the kernel is: unmounted or aborted.
 func (r *Conn) Dead() <-chan struct{} { return r.dead }
 
+// Stands asks the kernel whether the connection does. Dead tells only when a loop has come to read.
+func (r *Conn) Stands() bool {
+	p := []unix.PollFd{{Fd: int32(r.fd)}} // it reports only errors
+	_, _ = unix.Poll(p, 0)                // a signal interrupts it only if there is none
+	select {
+	case <-r.dead: // fd may have been closed
+		return false
+	default:
+		return p[0].Revents == 0
+	}
+}
+
 // end notes that no more requests can be read.
 func (r *Conn) end(err error) {
 	r.ending.Do(func() { close(r.dead) })
