@@ -60,6 +60,7 @@ const (
 	// From here on each release has one feature for all that it adds, since the bits are few.
 
 	Release5 // what came with 0.5.0
+	Release6 // what came with 0.6.0
 
 	endOfFeatures
 )
