@@ -152,7 +152,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	if h == nil {
 		return 0, gofuse.EBADF
 	}
-	ctx, w := f.context(cancel, &in.InHeader), f.writeFlags(h, in)
+	ctx, at := f.context(cancel, &in.InHeader), int64(0)
 	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
 	if mapped && f.notify.Postpone(f.ctx, h.open, h, data, int64(in.Offset)) {
 		f.dropCleared(h, int64(in.Offset)+int64(in.Size))
@@ -166,14 +166,14 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	before, shared := h.file.KnownSize()
 	if h.Direct && !mapped {
 		h.open.Settled(ctx)
-		written, code = f.writePieces(ctx, h, in, data, w)
+		at, written, code = f.write(ctx, h, in, data)
 		f.followReads(ctx, h)
-		f.wroteAround(h, in, w.Where)
+		f.wroteAround(h, in, &at)
 		f.wrote(in.Unique, h, int64(in.Offset), int64(written))
 	} else {
 		io := h.open.BeginWrite(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}, mapped)
 		h.open.Settled(ctx)
-		written, code = f.writePieces(ctx, h, in, data, w)
+		at, written, code = f.write(ctx, h, in, data)
 		refused := written < in.Size
 		if mapped && !refused {
 			f.dropCleared(h, io.End)
@@ -188,17 +188,17 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		}
 		if !mapped {
 			f.followReads(ctx, h)
-			f.wroteThrough(h, in.Unique, io, w.Where, stale)
+			f.wroteThrough(h, in.Unique, io, &at, stale)
 			f.wrote(in.Unique, h, int64(in.Offset), int64(written)) // while it is known which page the kernel holds
 		}
 		io.Answered()
 	}
 	if !mapped && written > 0 && (h.Direct || in.Flags&unix.O_DIRECT != 0) {
-		if end := int64(in.Offset) + int64(written); w.Append || !shared && end > before {
+		if end := int64(in.Offset) + int64(written); in.Flags&unix.O_APPEND != 0 || !shared && end > before {
 			f.notify.RaiseForWrite(ctx, h.open, end)
 		}
 	}
-	if w.Kill && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
+	if in.WriteFlags&gofuse.WRITE_KILL_SUIDGID != 0 && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
 		if err := f.killSgid(ctx, h.Ino, &in.InHeader); err != nil {
 			f.log.Warn("a write has left the sgid bit", "inode", h.Ino, "err", err)
 		}
@@ -211,46 +211,6 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	return written, code
 }
 
-// writePieces writes until an error; one behind the first piece is not told.
-func (f *fileSystem) writePieces(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte, w client.WriteFlags) (written uint32, code gofuse.Status) {
-	for _, p := range data {
-		n, err := h.file.WriteAt(ctx, p, int64(in.Offset)+int64(written), w)
-		w.Where = nil // the first piece's counts
-		written += uint32(n)
-		if err != nil && (written == 0 || w.Sync) { // a sync reports its failure only once
-			return 0, abi.StatusOf(err)
-		}
-		if n < len(p) {
-			break
-		}
-	}
-	return written, gofuse.OK
-}
-
-// writeFlags translates the kernel's flags. Data from the page cache
-// (WRITE_CACHE: pages written through a mapping) has its place and comes with
-// the flags of any open file. Sync is only for what goes around the page cache:
-// for the rest the kernel sends an FSYNC of its own.
-func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags {
-	w := client.WriteFlags{Kill: in.WriteFlags&gofuse.WRITE_KILL_SUIDGID != 0}
-	if in.WriteFlags&gofuse.WRITE_CACHE != 0 {
-		w.Mapped = true
-		return w
-	}
-	w.Sync = h.Direct && in.Flags&unix.O_DSYNC != 0
-	if in.Flags&unix.O_APPEND != 0 {
-		w.Append = true
-		w.Where = new(int64)
-		// Through the page cache, a write that begins inside a page which is not cached is cut at the end of that page.
-		inside := int64(in.Offset) % cache.PageSize
-		w.More = !h.Direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == cache.PageSize
-		if h.split.Store(nil); w.More {
-			h.split.Store(new(time.Now()))
-		}
-	}
-	return w
-}
-
 // wroteAround drops pages after a write around the page cache: the kernel has
 // dropped them before the write, but a reader may have fetched them again
 // meanwhile. Even one that has failed, in its sync, may have changed the file.
@@ -260,7 +220,7 @@ func (f *fileSystem) wroteAround(h *handle, in *gofuse.WriteIn, appended *int64)
 		return
 	}
 	s := cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}
-	if appended != nil {
+	if *appended != s.Off {
 		s = cache.Span{Off: min(s.Off, *appended), End: math.MaxInt64}
 	}
 	f.calls.Yield(in.Unique)
