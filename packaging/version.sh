@@ -2,7 +2,7 @@
 # Prints the version of this source as dpkg and rpm sort it: 1.2.0 for the tag v1.2.0, 1.2.0~rc1 for
 # v1.2.0-rc1, 1.2.0+5.gCOMMIT five commits later, and without any tag NEXT~gitTIME.gCOMMIT.
 set -euo pipefail
-next=0.5.0 # the first heading of CHANGELOG.md
+next=0.6.0 # the first heading of CHANGELOG.md
 cd "$(dirname "$0")/.."
 if ! commit=$(git rev-parse --short=7 HEAD 2>/dev/null); then
   echo "$next~git0.unknown"
