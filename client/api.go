@@ -115,6 +115,12 @@ type WriteFlags struct {
 	Sync   bool   // return when it is durable, as after Sync(datasync)
 	More   bool   // the next WriteAt may be the rest of this one: other clients wait for it, for a second at most
 	Where  *int64 // when not nil, receives the offset that was written at
+
+	// PartOf is the system call of an Append, of which more parts may follow. Other clients wait for its end, for some
+	// seconds at most.
+	PartOf Syscall
+	// Epoch, unless 0, makes the write fail with ErrEpoch if it is not File.Epoch any more.
+	Epoch uint32
 }
 
 // Modes of Allocate, as in fallocate(2).

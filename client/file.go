@@ -122,6 +122,7 @@ func (n *node) open(flags uint32) *File {
 func (n *node) newFile(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep, cursor: lossCursor{seq: n.loss.seq}}
 	f.late = (n.orphan || n.inTrash()) && !n.keptOpen()
+	n.opening()
 	n.opens++
 	n.askedFor()
 	n.files.add(f)
@@ -200,6 +201,7 @@ func (f *File) Close() error {
 // dropOpen takes back one count of opens. mu is held.
 func (n *node) dropOpen() {
 	if n.opens--; n.opens == 0 {
+		n.proto.EndSplit()
 		if n.data != nil {
 			n.data.Closed(n.c.now())
 		}
@@ -230,16 +232,21 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	if off < 0 || !flags.Append && uint64(off)+uint64(len(p)) > inode.SizeMax {
 		return 0, status.TooBig
 	}
+	urgent := false
+	if flags.PartOf != nil {
+		urgent = f.n.beginPart(flags.PartOf)
+		defer f.n.endPart()
+	}
 	if err := f.memory.wait(ctx); err != nil {
 		return 0, err
 	}
-	if f.split.timer.Load() == nil { // the second part of a write follows the first at once
+	if !urgent && f.split.timer.Load() == nil { // the second part of a write follows the first at once
 		if err := f.memory.pace(ctx, int64(len(p))); err != nil {
 			return 0, err
 		}
 		defer f.memory.paced(int64(len(p)))
 	}
-	for done := 0; ; flags.Where = nil {
+	for done := 0; ; flags.Where, flags.Epoch = nil, 0 {
 		n, err := f.writePart(ctx, p[done:], off+int64(done), flags)
 		if done += n; err != nil || done == len(p) {
 			return done, err

@@ -114,7 +114,10 @@ func (n nodeOwner) Revoking(it *fileproto.Revocation) {
 	}
 }
 
-func (n nodeOwner) Forget() { n.dropR() }
+func (n nodeOwner) Forget() {
+	n.epoch.Add(1)
+	n.dropR()
+}
 
 func (n nodeOwner) Burying() {
 	if n.data != nil {

@@ -111,9 +111,12 @@ func (f *File) enterToWrite(
 		if flags.Append {
 			off = int64(n.attr.Size)
 		}
-		if flags.Mapped { // a truncation may have overtaken the pages
+		switch {
+		case flags.Mapped: // a truncation may have overtaken the pages
 			size = int(min(max(int64(n.attr.Size)-off, 0), int64(size)))
-		} else {
+		case flags.Epoch != 0 && flags.Epoch != f.Epoch():
+			err = ErrEpoch
+		default:
 			err = f.writeFailure(ctx)
 		}
 		if err = cmp.Or(err, f.mayWrite(off)); err == nil && uint64(off)+uint64(size) > inode.SizeMax {

@@ -6,7 +6,34 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 )
+
+// Syscall is the system call of which an append is a part: see WriteFlags.PartOf.
+type Syscall = fileproto.Syscall
+
+// beginPart precedes such a part, and reports whether another client waits for it. endPart must follow.
+func (n *node) beginPart(call Syscall) (urgent bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.proto.BeginPart(call)
+}
+
+func (n *node) endPart() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.proto.EndPart()
+}
+
+// EndAppend says that the system call of the last append to an inode is over. It is for a call that keeps Syscall.Watch
+// from telling that, and may itself have to wait for another client.
+func (c *Client) EndAppend(ino inode.Ino) {
+	n := c.table.get(ino)
+	defer n.unpin()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.proto.EndSplit()
+}
 
 // splitPatience is how long W is kept for the second part of a write, of which the caller cannot know that it exists.
 const splitPatience = time.Second

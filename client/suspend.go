@@ -161,6 +161,7 @@ func (c *Client) hastenAll() (nodes []*node) {
 	for _, n := range nodes {
 		n.mu.Lock()
 		n.proto.EndHold()
+		n.proto.EndSplit()
 		if !n.dead {
 			n.data.Hasten(c.now())
 		}

@@ -57,6 +57,8 @@ type fileSystem struct {
 	removers   removers.Table
 	retries    retry.Table
 	climbers   state.Climbers
+	barriers   barriers
+	failed     failedWrites
 }
 
 func (f *fileSystem) String() string { return "varve" }
@@ -164,6 +166,7 @@ func fillStatfs(out *gofuse.StatfsOut, r *wire.StatDirReply) {
 // context is what the answer to a request is looked for in. It counts the request.
 func (f *fileSystem) context(cancel <-chan struct{}, h *gofuse.InHeader) *transport.Request {
 	f.count(h)
+	f.endAppend(h)
 	return f.request(cancel, h)
 }
 

@@ -28,6 +28,8 @@ type handle struct {
 	connected <-chan struct{} // an inherited handle has no file before that
 
 	split atomic.Pointer[time.Time] // of its last append, if that may be half of one
+
+	placement placement
 }
 
 func (h *handle) setDir(d *client.Dir) {

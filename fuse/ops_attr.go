@@ -88,6 +88,9 @@ func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofu
 func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
+	if f.rollsBack(in) {
+		return gofuse.EINTR
+	}
 	if code = f.permitsSet(ctx, in); code != gofuse.OK {
 		return code
 	}

@@ -45,6 +45,7 @@ func (f *fileSystem) GetXAttr(cancel <-chan struct{}, h *gofuse.InHeader, name s
 		f.inodes.Get(ino).GrantACL()
 	}
 	ctx := f.context(cancel, h)
+	f.awaitFailed(ctx, h.NodeId)
 	code = f.permits(ctx, func() wire.Message { return &wire.GetXattr{Ino: ino, Name: name} })
 	if code != gofuse.OK {
 		return 0, code

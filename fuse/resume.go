@@ -3,6 +3,7 @@ package fuse
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"time"
 	"unsafe"
 
@@ -131,7 +132,11 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 		}
 		h := f.newHandle(*saved)
 		h.tool.Keep(left.Tools[uint64(fh)])
+		h.placement.asks = asksPerEpoch
 		f.open.put(fh, h)
+		if node := uint64(h.Ino); !left.Suspended && h.writable() && f.failed.get(node) == nil { // a rollback may follow
+			f.writeFailed(node, math.MaxUint64, gofuse.EIO)
+		}
 	}
 	f.tickets.Load(left.Tickets)
 	f.dirs.Absent.Store(f.store.Mount.Absent)

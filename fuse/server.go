@@ -165,6 +165,7 @@ func newServer(cfg Config, store *state.Store, dir string, fd int) (*Server, err
 	if m := store.Mount; m.MapsAll {
 		fs.mapping.all = &auth.User{Uid: m.MapUid, Gid: m.MapGid}
 	}
+	fs.barriers.tell = ch.Tell
 	fs.meters = newMeters(cfg.Metrics, fs.open.len)
 	return &Server{
 		dir: dir, log: cfg.Log, fs: fs, channel: ch, cancel: cancel, notifier: cfg.Notifier, resumable: cfg.State != nil,

@@ -95,7 +95,7 @@ func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error
 		return at != nil && begin.Sub(*at) < splitTime
 	}
 	for quiet := false; !quiet; {
-		quiet = pause.Quiet() && s.fs.notify.Idle()
+		quiet = pause.Quiet() && s.fs.notify.Idle() && s.fs.failed.over()
 		if (quiet || time.Since(begin) > firstPause) && slices.ContainsFunc(s.fs.open.all(), halfWritten) {
 			return errBusy
 		}

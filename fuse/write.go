@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"errors"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -9,54 +10,121 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/transport"
 )
 
 // write hands the bytes of a WRITE to the client. at is where they went, which for an append need not be its offset.
+//
+// Pages that were changed through a mapping (WRITE_CACHE) have their place, and come with the flags of any open file.
+// Sync is only for what goes around the page cache: for the rest the kernel sends an FSYNC of its own.
 func (f *fileSystem) write(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte) (at int64, written uint32, code gofuse.Status) {
-	w := f.writeFlags(h, in)
-	if written, code = f.writePieces(ctx, h, in, data, w); w.Where != nil {
-		return *w.Where, written, code
+	w := client.WriteFlags{Kill: in.WriteFlags&gofuse.WRITE_KILL_SUIDGID != 0}
+	if in.WriteFlags&gofuse.WRITE_CACHE != 0 {
+		w.Mapped = true
+		written, err := writePieces(ctx, h, in, data, w)
+		return int64(in.Offset), written, abi.StatusOf(err)
 	}
-	return int64(in.Offset), written, code
+	w.Sync = h.Direct && in.Flags&unix.O_DSYNC != 0
+	if at, written, code = f.placeAndWrite(ctx, h, in, data, w); code != gofuse.OK && isDirect(in) {
+		f.calls.Yield(in.Unique)
+		f.writeFailed(in.NodeId, in.Offset+uint64(in.Size), code)
+	}
+	return at, written, code
+}
+
+// isDirect reports whether a WRITE goes around the page cache. Only such a one can be asynchronous.
+func isDirect(in *gofuse.WriteIn) bool { return in.WriteFlags&gofuse.WRITE_LOCKOWNER != 0 }
+
+// placeAndWrite writes at the offset or at the end of the file, as the program has asked.
+func (f *fileSystem) placeAndWrite(
+	ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte, w client.WriteFlags,
+) (at int64, written uint32, code gofuse.Status) {
+	if in.Flags&unix.O_APPEND != 0 { // first, so that it finds the size that it expects
+		f.calls.AwaitEarlierWrites(ctx)
+	}
+	at = int64(in.Offset)
+	err := client.ErrEpoch
+	for errors.Is(err, client.ErrEpoch) {
+		if w.Append, w.Epoch = h.placement.appends(h.file, in, data); !w.Append {
+			written, err = writePieces(ctx, h, in, data, w)
+			continue
+		}
+		if in.Flags&unix.O_APPEND == 0 {
+			f.calls.AwaitEarlierWrites(ctx)
+		}
+		if last := f.failed.get(in.NodeId); last != nil && last.end == in.Offset && f.inCallOf(last, in.NodeId) {
+			return at, 0, last.code // the record would lack its middle
+		}
+		at, written, err = f.appendPart(ctx, h, in, data, w)
+	}
+	if written > 0 {
+		h.placement.wrote(int64(in.Offset), at, written)
+	}
+	return at, written, abi.StatusOf(err)
+}
+
+// appendPart appends the bytes of a WRITE. More of the same call may follow: the kernel ends a request after so many
+// pages or buffers, behind a folio that is not filled, and where it has to fault the program's memory in.
+func (f *fileSystem) appendPart(
+	ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte, w client.WriteFlags,
+) (at int64, written uint32, err error) {
+	off, size := int64(in.Offset), int64(in.Size)
+	call := &appendCall{barriers: &f.barriers, node: in.NodeId, thread: in.Pid, size: in.Size, at: off}
+	likelyCut := !isDirect(in) && off%cache.PageSize != 0 && (off+size)%cache.PageSize == 0
+	if h.split.Store(nil); likelyCut {
+		h.split.Store(new(time.Now()))
+	}
+	if w.Where = &call.at; f.barriers.work(in.NodeId) {
+		w.PartOf = call
+	} else {
+		w.More = likelyCut
+	}
+	written, err = writePieces(ctx, h, in, data, w)
+	return call.at, written, err
+}
+
+// endAppend tells the client of a request for which the kernel holds the inode's lock. No append is under way then,
+// and no barrier can pass.
+func (f *fileSystem) endAppend(h *gofuse.InHeader) {
+	switch h.Opcode {
+	case abi.OpSetAttr, abi.OpFallocate, abi.OpSetXattr, abi.OpRemoveXattr:
+		f.client.EndAppend(f.nodes.Ino(h.NodeId))
+	}
+}
+
+// appendCall is the client.Syscall of a WRITE that appends.
+type appendCall struct {
+	barriers     *barriers
+	node         uint64
+	thread, size uint32
+	at           int64
+}
+
+// Whole is client.Syscall's.
+func (c *appendCall) Whole() bool {
+	writes := proc.WritesOf(c.thread)
+	return len(writes) == 1 && writes[0].Len() == uint64(c.size)
+}
+
+// Watch is client.Syscall's.
+func (c *appendCall) Watch() (done <-chan struct{}, ended func() bool) {
+	b := c.barriers.begin(c.node)
+	return b.Done, b.passed
 }
 
 // writePieces writes until an error; one behind the first piece is not told.
-func (f *fileSystem) writePieces(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte, w client.WriteFlags) (written uint32, code gofuse.Status) {
+func writePieces(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte, w client.WriteFlags) (written uint32, _ error) {
 	for _, p := range data {
 		n, err := h.file.WriteAt(ctx, p, int64(in.Offset)+int64(written), w)
-		w.Where = nil // the first piece's counts
+		w.Where, w.Epoch = nil, 0 // they are about the first piece
 		written += uint32(n)
 		if err != nil && (written == 0 || w.Sync) { // a sync reports its failure only once
-			return 0, abi.StatusOf(err)
+			return 0, err
 		}
 		if n < len(p) {
 			break
 		}
 	}
-	return written, gofuse.OK
-}
-
-// writeFlags translates the kernel's flags. Data from the page cache
-// (WRITE_CACHE: pages written through a mapping) has its place and comes with
-// the flags of any open file. Sync is only for what goes around the page cache:
-// for the rest the kernel sends an FSYNC of its own.
-func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags {
-	w := client.WriteFlags{Kill: in.WriteFlags&gofuse.WRITE_KILL_SUIDGID != 0}
-	if in.WriteFlags&gofuse.WRITE_CACHE != 0 {
-		w.Mapped = true
-		return w
-	}
-	w.Sync = h.Direct && in.Flags&unix.O_DSYNC != 0
-	if in.Flags&unix.O_APPEND != 0 {
-		w.Append = true
-		w.Where = new(int64)
-		// Through the page cache, a write that begins inside a page which is not cached is cut at the end of that page.
-		inside := int64(in.Offset) % cache.PageSize
-		w.More = !h.Direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == cache.PageSize
-		if h.split.Store(nil); w.More {
-			h.split.Store(new(time.Now()))
-		}
-	}
-	return w
+	return written, nil
 }

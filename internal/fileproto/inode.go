@@ -34,6 +34,7 @@ type Inode struct {
 	alone [1]*Inode       // itself, for the calls that take a list
 
 	hold    hold
+	split   *split // nil: there has been no append
 	answers uint32 // counts the revocations that have ended
 	demands uint32 // calls in work for which a shared W would not do
 	share   *share // nil: it has never had one

@@ -23,15 +23,26 @@ func (m *Mount) Recall(msg *wire.Recall, files []*Inode, answer func(*wire.Recal
 	}
 }
 
-// revoke is Recall without a hold.
+// revoke is Recall without a hold. It still waits for the rest of an append: see split.go.
 func (m *Mount) revoke(msg *wire.Recall, files []*Inode, answer func(*wire.RecallReply)) (finish func()) {
 	began, items := m.Host.Now(), make([]*Revocation, len(files))
 	for i, f := range files {
 		f.owner.Lock()
-		items[i] = f.beginRevocation(&msg.Items[i], len(files) == 1)
+		if !f.splits(&msg.Items[i]) {
+			items[i] = f.beginRevocation(&msg.Items[i], len(files) == 1)
+		}
 		f.owner.Unlock()
 	}
 	return func() {
+		until := began + splitMost
+		for i, f := range files {
+			if items[i] == nil {
+				f.owner.Lock()
+				f.awaitCall(&msg.Items[i], until)
+				began, items[i] = m.Host.Now(), f.beginRevocation(&msg.Items[i], len(files) == 1)
+				f.owner.Unlock()
+			}
+		}
 		m.run(revoke.New(items), func() { m.answer(items, began, answer) })
 	}
 }
@@ -158,6 +169,9 @@ func (f *Inode) EndRevocation(r caps.Revocation, mark uint64) {
 // Confirm keeps of the capabilities only those that the master has confirmed on a new connection.
 func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
 	f.EndHold()
+	if f.split != nil && f.split.wanted > 0 { // by the master of the old connection
+		f.EndSplit()
+	}
 	loss := revoke.Confirm(f.view(), kept)
 	if loss.Forget {
 		f.forget()

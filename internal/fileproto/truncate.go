@@ -24,6 +24,7 @@ func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, 
 	}
 	if cuts(set) || f.holdsW() { // what is written meanwhile may leave notes
 		f.EndHold()
+		f.EndSplit()
 		f.caps.Bar()
 		defer func() {
 			f.caps.Unbar()

@@ -16,6 +16,8 @@ type Handover struct {
 	// What the kernel has yet to forget.
 	Names map[inode.Ino][]string `json:"names,omitempty"`
 	Attrs []inode.Ino            `json:"attrs,omitempty"`
+
+	Suspended bool `json:"-"` // there was one
 }
 
 // SetHandover stores h; nil removes it.
@@ -32,6 +34,7 @@ func (s *Store) SetHandover(h *Handover) (err error) {
 func (s *Store) Handover() (*Handover, error) {
 	h := new(Handover)
 	if text := s.text(s.Mount.handover); text != nil {
+		h.Suspended = true
 		if err := json.Unmarshal(text, h); err != nil {
 			return nil, fmt.Errorf("%w: %w", memtable.ErrDamaged, err)
 		}

@@ -242,6 +242,10 @@ func (r *Conn) sent(b *Frame) {
 	if b.opcode == abi.OpRead {
 		r.handler.ReadSent(b.unique)
 	}
+	if b.direct {
+		b.direct = false
+		r.calls.order.answered(b.unique)
+	}
 	if b.saved != nil {
 		r.store.Requests.Put(b.saved)
 		b.saved = nil

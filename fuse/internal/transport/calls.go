@@ -37,6 +37,7 @@ const (
 // Calls knows the requests in work that wait for something. The zero value is ready for NewConn.
 type Calls struct {
 	leader leader // of the first loop
+	order  writeOrder
 
 	some atomic.Bool // whether m or hots has any, for those who would only look
 	// answer tells the kernel of a request that its caller was interrupted.

@@ -220,6 +220,7 @@ func (r *loop) received(b *Frame, fd, n int) *Frame {
 	b = r.frames.fit(b, n)
 	b.begin(fd, n)
 	b.saved, r.place = r.place, nil
+	b.direct = b.opcode == abi.OpWrite && r.calls.order.read(b.Request(), r.sparesRun())
 	r.inWork.Add(1)
 	return b
 }

@@ -1,0 +1,164 @@
+package proc
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// writingCalls are the system calls that write a file, and truncate none.
+var writingCalls = []int64{
+	unix.SYS_WRITE, unix.SYS_PWRITE64, unix.SYS_WRITEV, unix.SYS_PWRITEV, unix.SYS_PWRITEV2, unix.SYS_IO_SUBMIT,
+	unix.SYS_SENDFILE, unix.SYS_SPLICE, unix.SYS_COPY_FILE_RANGE,
+}
+
+// TruncatesInWrite reports whether a thread that waits for a truncation does so within a write.
+func TruncatesInWrite(thread uint32) (writes, known bool) {
+	if nr, _, ok := ParseCall(sleepingCall(thread)); ok && (nr == unix.SYS_FTRUNCATE || slices.Contains(writingCalls, nr)) {
+		return nr != unix.SYS_FTRUNCATE, true
+	}
+	// A thread of io_uring or of the kernel, or a 32-bit program. Only an administrator can read its stack.
+	stack := readOf(thread, "stack")
+	writes = bytes.Contains(stack, []byte(" fuse_direct_IO"))
+	return writes, writes || bytes.Contains(stack, []byte(" fuse_setattr"))
+}
+
+func readOf(thread uint32, name string) []byte {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", thread, name))
+	return text
+}
+
+// runsMost is the processor time after which a thread that has not gone to sleep is taken not to wait for its request.
+const runsMost = 10 * time.Millisecond
+
+// sleepingCall is SyscallOf for a thread that need not wait for us.
+func sleepingCall(thread uint32) string {
+	var first time.Duration
+	for pause := 10 * time.Microsecond; pause < procPatience; pause += pause / 2 {
+		if text := readOf(thread, "syscall"); !bytes.HasPrefix(text, []byte("running")) {
+			return string(text)
+		}
+		word, _, _ := bytes.Cut(readOf(thread, "schedstat"), []byte(" "))
+		ran, _ := strconv.ParseInt(string(word), 10, 64)
+		if first == 0 {
+			first = time.Duration(ran)
+		}
+		if time.Duration(ran)-first > runsMost || ran == 0 && pause > runsMost {
+			break
+		}
+		_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(pause))), nil) // time.Sleep takes a millisecond
+	}
+	return ""
+}
+
+// Write is one write that a thread has asked for.
+type Write struct {
+	Flags uint32 // of pwritev2(2)
+
+	thread, fd uint32
+	at, count  uint64 // of its buffer, or of its vector
+	vectored   bool
+}
+
+// vectorMost bounds the buffers of a write (IOV_MAX), and the operations of an io_submit(2) that are looked at.
+const vectorMost = 1024
+
+// WritesOf lists the writes of the system call in which a thread sleeps. Those of io_uring cannot be seen.
+func WritesOf(thread uint32) []Write {
+	nr, args, ok := ParseCall(sleepingCall(thread))
+	if !ok {
+		return nil
+	}
+	w := Write{thread: thread, fd: uint32(args[0]), at: args[1], count: args[2]}
+	switch nr {
+	case unix.SYS_WRITE, unix.SYS_PWRITE64:
+	case unix.SYS_WRITEV, unix.SYS_PWRITEV:
+		w.vectored = true
+	case unix.SYS_PWRITEV2:
+		w.vectored, w.Flags = true, uint32(args[5])
+	case unix.SYS_IO_SUBMIT:
+		return submitted(thread, args[2], min(args[1], vectorMost))
+	default:
+		return nil
+	}
+	return []Write{w}
+}
+
+// submitted reads the writes among so many pointers to a struct iocb.
+func submitted(thread uint32, at, count uint64) (writes []Write) {
+	const iocbSize, pwrite, pwritev = 64, 1, 8
+	order := binary.NativeEndian
+	for p := range slices.Chunk(memoryOf(thread, span(at, 8*count)), 8) {
+		b := memoryOf(thread, span(order.Uint64(p), iocbSize))
+		if b == nil {
+			break
+		}
+		if op := order.Uint16(b[16:]); op == pwrite || op == pwritev {
+			writes = append(writes, Write{
+				Flags: uint32(order.Uint64(b[8:]) >> 32), thread: thread, fd: order.Uint32(b[20:]),
+				at: order.Uint64(b[24:]), count: order.Uint64(b[32:]), vectored: op == pwritev,
+			})
+		}
+	}
+	return writes
+}
+
+func span(at, length uint64) unix.RemoteIovec {
+	return unix.RemoteIovec{Base: uintptr(at), Len: int(min(length, 1<<31-1))}
+}
+
+func lengthOf(spans []unix.RemoteIovec) (n uint64) {
+	for _, s := range spans {
+		n += uint64(s.Len)
+	}
+	return n
+}
+
+// memoryOf reads the memory of a thread: all that is asked for, or nothing.
+func memoryOf(thread uint32, spans ...unix.RemoteIovec) []byte {
+	b := make([]byte, lengthOf(spans))
+	if len(b) == 0 {
+		return nil
+	}
+	to := []unix.Iovec{{Base: &b[0]}}
+	to[0].SetLen(len(b))
+	if n, _ := unix.ProcessVMReadv(int(thread), to, spans, 0); n != len(b) {
+		return nil
+	}
+	return b
+}
+
+func (w Write) buffers() (spans []unix.RemoteIovec) {
+	if !w.vectored {
+		return []unix.RemoteIovec{span(w.at, w.count)}
+	}
+	for v := range slices.Chunk(memoryOf(w.thread, span(w.at, 16*min(w.count, vectorMost))), 16) {
+		spans = append(spans, span(binary.NativeEndian.Uint64(v), binary.NativeEndian.Uint64(v[8:])))
+	}
+	return spans
+}
+
+// Len is the number of its bytes; 0: it cannot be read.
+func (w Write) Len() uint64 { return lengthOf(w.buffers()) }
+
+// comparedMost is the length of the longest write whose bytes Has looks at.
+const comparedMost = 8 << 20
+
+// Has reports whether the write goes to the inode with this number, and has these bytes among its own.
+func (w Write) Has(ino uint64, part []byte) bool {
+	// Linux tells the number from 5.14 on. An overlay may use the upper bits.
+	if _, rest, found := bytes.Cut(readOf(w.thread, fmt.Sprint("fdinfo/", w.fd)), []byte("\nino:\t")); found {
+		word, _, _ := bytes.Cut(rest, []byte("\n"))
+		if n, _ := strconv.ParseUint(string(word), 10, 64); uint32(n) != uint32(ino) {
+			return false
+		}
+	}
+	spans := w.buffers()
+	return lengthOf(spans) > comparedMost || bytes.Contains(memoryOf(w.thread, spans...), part)
+}

@@ -1,0 +1,77 @@
+package fuse
+
+import (
+	"sync"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/proc"
+)
+
+// placement decides which WRITEs of a handle append. They have the flags of the descriptor, but not RWF_APPEND or
+// RWF_NOAPPEND of the call, and the offset of an append is the kernel's size. While that is right the offset tells all.
+// So /proc is asked only:
+//
+//   - with O_APPEND, if the offset is not where the kernel would append;
+//   - for the first writes after another mount may have changed the size, if their offset can be the kernel's size;
+//   - for every write, once the handle was seen with one of those flags.
+type placement struct {
+	mu      sync.Mutex // held while /proc is asked, since the answer counts for the other parts of that call
+	lag     int64      // of the kernel's size behind the file's, at the last append
+	top     int64      // the greatest end of a WRITE in this epoch; the kernel's size is no less, or right
+	changes uint32     // of the file's epoch, as last seen
+	asks    int        // so many more writes are looked at
+	flagged bool
+}
+
+// asksPerEpoch is how many writes without O_APPEND are looked at after another mount has had the file.
+const asksPerEpoch = 8
+
+// wrote notes that n bytes of a WRITE for off have gone to at.
+func (p *placement) wrote(off, at int64, n uint32) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lag, p.top = at-off, max(p.top, off+int64(n))
+}
+
+// doubts reports whether a WRITE's offset and flags may mislead. mu is held.
+func (p *placement) doubts(file *client.File, off int64, appends bool) bool {
+	switch {
+	case p.flagged, p.asks > 0 && p.top == 0:
+		return true
+	case !appends && (p.asks == 0 || off < p.top):
+		return false
+	}
+	size, shared := file.KnownSize()
+	return shared || off != size && (!appends || off != size-p.lag)
+}
+
+// appends reports whether a WRITE appends. That holds within the client's epoch, or in any if that is 0.
+func (p *placement) appends(file *client.File, in *gofuse.WriteIn, data [][]byte) (appends bool, epoch uint32) {
+	opposite := uint32(unix.RWF_APPEND)
+	if appends = in.Flags&unix.O_APPEND != 0; appends {
+		opposite = unix.RWF_NOAPPEND
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if epoch = file.Epoch(); epoch-1 != p.changes {
+		p.changes, p.asks, p.top = epoch-1, asksPerEpoch, 0
+	}
+	if !p.doubts(file, int64(in.Offset), appends) {
+		return appends, epoch
+	}
+	writes := proc.WritesOf(in.Pid)
+	if p.asks = max(p.asks-1, 0); len(writes) == 0 {
+		p.asks = 0
+	}
+	for _, w := range writes {
+		// The thread of an asynchronous write may have gone on to another call.
+		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(file.Ino()), data[0])) {
+			p.flagged = true
+			return !appends, 0
+		}
+	}
+	return appends, 0
+}

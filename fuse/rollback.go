@@ -1,0 +1,118 @@
+package fuse
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/transport"
+)
+
+// When an asynchronous or direct write fails behind the size that the kernel knows, fuse_direct_IO truncates the file to
+// that size, and so would cut off what other mounts have written. Its SETATTR equals that of an ftruncate(2) in every
+// bit, and after EFAULT or a signal no WRITE precedes it. So the mount asks /proc what the thread does. Where that does
+// not tell, a SETATTR is a rollback if the call of a failed WRITE is not known to be over.
+//
+// A rollback gets EINTR, which the kernel ignores. A program that got it by mistake would know, and can try again.
+
+// rollsBack reports whether a SETATTR is such a rollback.
+func (f *fileSystem) rollsBack(in *gofuse.SetAttrIn) bool {
+	if in.Valid&^(gofuse.FATTR_LOCKOWNER|gofuse.FATTR_KILL_SUIDGID) != gofuse.FATTR_SIZE|gofuse.FATTR_FH {
+		return false
+	}
+	failed := f.failed.get(in.NodeId)
+	f.failed.remove(in.NodeId, failed)
+	if writes, known := proc.TruncatesInWrite(in.Pid); known {
+		return writes
+	}
+	return f.inCallOf(failed, in.NodeId) || proc.FateOfThread(in.Pid) == proc.Killed
+}
+
+// failedWrite is a direct WRITE that has failed.
+type failedWrite struct {
+	call barrier // passes when its call is over
+	end  uint64  // where the next WRITE of that call would begin
+	code gofuse.Status
+}
+
+// failedWrites has the last failedWrite of each node, until shortly after its call.
+type failedWrites struct {
+	count atomic.Int32
+
+	mu sync.Mutex
+	m  map[uint64]*failedWrite
+}
+
+// failedFor is how long a failedWrite outlasts its barrier, for kernels on which those do not wait.
+const failedFor = time.Second
+
+func (t *failedWrites) add(node uint64, w *failedWrite) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.m == nil {
+		t.m = map[uint64]*failedWrite{}
+	}
+	t.m[node] = w
+	t.count.Store(int32(len(t.m)))
+	w.call.Then(func() { time.AfterFunc(failedFor, func() { t.remove(node, w) }) })
+}
+
+func (t *failedWrites) get(node uint64) *failedWrite {
+	if t.count.Load() == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.m[node]
+}
+
+func (t *failedWrites) remove(node uint64, w *failedWrite) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.m[node] == w {
+		delete(t.m, node)
+		t.count.Store(int32(len(t.m)))
+	}
+}
+
+// over reports whether all their calls are over.
+func (t *failedWrites) over() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range t.m {
+		select {
+		case <-w.call.Done:
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// writeFailed notes a failed direct WRITE before it is answered.
+func (f *fileSystem) writeFailed(node, end uint64, code gofuse.Status) {
+	w := &failedWrite{end: end, code: code}
+	if last := f.failed.get(node); last != nil && !last.call.passed() { // each barrier takes a thread
+		w.call = last.call
+	} else {
+		w.call = f.barriers.begin(node)
+	}
+	f.failed.add(node, w)
+}
+
+// inCallOf reports whether a request for which the kernel holds the node's lock may belong to the call of w.
+func (f *fileSystem) inCallOf(w *failedWrite, node uint64) bool {
+	return w != nil && (!f.barriers.work(node) || !w.call.passed())
+}
+
+// awaitFailed keeps an ftruncate(2) from overtaking the barrier of a failed write. The kernel asks for the file's
+// capabilities before it takes the lock.
+func (f *fileSystem) awaitFailed(ctx *transport.Request, node uint64) {
+	if w := f.failed.get(node); w != nil {
+		f.calls.Yield(ctx.Unique)
+		w.call.passed()
+	}
+}

@@ -1,0 +1,137 @@
+package fileproto
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
+
+// The kernel may split one append into several requests, and marks neither the first nor the last. No other mount must
+// write between them. So a revocation of W that follows an append begins only at the end of a system call. Nothing is
+// asked about that call until there is a revocation. To the master this is a slow network, like a hold.
+
+const (
+	partsPause = int64(time.Millisecond) // without a part, after which the call is watched
+	partsApart = int64(2 * time.Second)  // without a part, after which the call counts as over
+	splitMost  = int64(4 * time.Second)  // a revocation is delayed no longer
+)
+
+// Syscall is the system call of which an append is a part. The calls that append to one file do not overlap.
+type Syscall interface {
+	// Whole reports whether the part, which is in work, is surely the call's only one.
+	Whole() bool
+	// Watch begins to wait for the end of the call that is under way on the file, if any, or of a later one.
+	// done is closed then. While a part is in work, ended reports exactly whether that was before this part.
+	Watch() (done <-chan struct{}, ended func() bool)
+}
+
+// split is an append of which more parts may come.
+type split struct {
+	call    Syscall     // of the last part; nil: it has ended
+	last    int64       // when a part last began or ended
+	working int         // parts in work
+	wanted  int         // revocations that wait
+	ended   func() bool // of the Watch; nil: there is none
+	round   int         // counts the ends of waits, after which a Watch is void
+}
+
+// BeginPart precedes an append, and its request for W. It reports whether a revocation waits for the append.
+func (f *Inode) BeginPart(call Syscall) (urgent bool) {
+	if s := f.split; s != nil && s.wanted > 0 {
+		f.yieldBetweenCalls(s, call)
+	}
+	if f.split == nil {
+		f.split = new(split)
+	}
+	s := f.split
+	s.call, s.last = call, f.m.Host.Now()
+	s.working++
+	return s.wanted > 0
+}
+
+// yieldBetweenCalls lets the revocations begin if a part is known to be the first of its call.
+func (f *Inode) yieldBetweenCalls(s *split, call Syscall) {
+	if s.call != nil {
+		ended := s.ended
+		s.working++
+		f.owner.Unlock()
+		first := call.Whole() || ended != nil && ended()
+		f.owner.Lock()
+		if s.working--; first {
+			f.EndSplit()
+		}
+		f.watchCall(s)
+	}
+	for s.call == nil && s.wanted > 0 {
+		f.block(nil, 0)
+	}
+}
+
+// EndPart follows the append.
+func (f *Inode) EndPart() {
+	s := f.split
+	s.working--
+	if s.last = f.m.Host.Now(); s.wanted > 0 {
+		f.owner.Wake()
+	}
+}
+
+// EndSplit notes that the last append is complete. It is for calls that the kernel does not run beside an append.
+func (f *Inode) EndSplit() {
+	if s := f.split; s != nil {
+		if s.call = nil; s.wanted > 0 {
+			f.owner.Wake()
+		}
+	}
+}
+
+// splits reports whether a revocation might come between two parts of an append.
+func (f *Inode) splits(item *wire.RecallItem) bool {
+	s := f.split
+	return s != nil && s.call != nil && item.Keep&inode.W == 0 && f.caps.May(inode.W) && !f.caps.Shared() && !f.over() &&
+		(s.working > 0 || f.m.Host.Now()-s.last < partsApart)
+}
+
+// awaitCall waits until a revocation may begin, which it must before the lock is released.
+func (f *Inode) awaitCall(item *wire.RecallItem, until int64) {
+	s := f.split
+	s.wanted++
+	for now := f.m.Host.Now(); now < until && f.splits(item); now = f.m.Host.Now() {
+		next := until
+		switch {
+		case s.working > 0:
+		case now < s.last+partsPause: // the next part may show more cheaply that it begins a call
+			next = s.last + partsPause
+		default:
+			f.watchCall(s)
+			next = min(until, s.last+partsApart)
+		}
+		f.block(f.m.Life.Done(), time.Duration(max(next-now, 1)))
+	}
+	if s.wanted--; s.wanted == 0 {
+		s.ended = nil
+		s.round++
+	}
+}
+
+// watchCall has the split ended with its call.
+func (f *Inode) watchCall(s *split) {
+	if s.call == nil || s.wanted == 0 || s.ended != nil {
+		return
+	}
+	var done <-chan struct{}
+	done, s.ended = s.call.Watch()
+	round := s.round
+	f.m.Host.Go(func() {
+		select {
+		case <-done:
+		case <-f.m.Life.Done():
+		}
+		f.owner.Lock()
+		defer f.owner.Unlock()
+		if s.round == round {
+			f.EndSplit()
+		}
+	})
+}
