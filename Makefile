@@ -168,23 +168,25 @@ test-ha: needs build
 	$(FULL) VARVE_HA=$(HA) $(GOTEST) -count=1 -v -timeout 24h -run TestLong ./test/ha
 
 # Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=linux-image-... takes
-# another one of apt's, RUN=TestIO/Mmap or RUN=Torment other tests; test/vm/run.sh has more.
+# another one of apt's, RUN=TestIO/Mmap, RUN=Torment or RUN=TestLinearizable/quiet other tests; test/vm/run.sh has more.
 test-vm: build
 	mkdir -p $(DIR)-vm
-	$(GOTEST) -c -o $(DIR)-vm/ ./test/posix ./test/vm ./test/restarts
-	CGO_ENABLED=0 go build -trimpath -o $(DIR)-vm/ ./test/torment
+	$(GOTEST) -c -o $(DIR)-vm/ ./test/posix ./test/vm ./test/restarts ./test/system
+	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o $(DIR)-vm/ ./test/torment
 	cp $(BIN) $(DIR)-vm/varve
 	test/vm/run.sh $(DIR)-vm
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
-# or ON="DIR [OTHERDIR]", a directory or two mounts of one file system. CLASS='ec(4,2)' has the files coded, and
+# or ON="DIR...", a directory or several mounts of one file system. CLASS='ec(4,2)' has the files coded, and
 # folded as soon as they rest. FAULTS=leader,snapshot,worker chooses what strikes.
-# FILLED=85 fills the disks to so many percent, and loses one every few minutes.
+# FILLED=85 fills the disks to so many percent, and loses one every few minutes. ROWS and SKIP are regular expressions
+# that select rows of test/calls, such as ROWS='^append/aio'. ARGS=-help lists further options.
 TORMENT ?= 2h
 ON      ?=
 FAULTS  ?=
 torment: needs build
-	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' -full $(or $(FILLED),0) $(ON)
+	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' -full $(or $(FILLED),0) \
+	  -rows '$(ROWS)' -skip '$(SKIP)' $(ARGS) $(ON)
 
 # The time SITE in the life of a site, as root: eight mounts with builds, logs, a database, shared checkpoints and
 # torment; quotas, limits, trash, snapshots and a mirror; a failover, a reload or a lost disk every three minutes. It
@@ -192,7 +194,7 @@ torment: needs build
 SITE    ?= 2h
 .PHONY: site
 site: needs build
-	go run ./test/torment -site -for $(SITE) -log $(DIR)-site.log
+	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -site -for $(SITE) -log $(DIR)-site.log
 
 # Reloads and kills the workers of mounts every few seconds, for the time RESTARTS under torment, SQLite and other
 # programs, and once under the tests of two mounts. Prints the pauses.
@@ -201,14 +203,16 @@ RESTARTS ?= 30m
 restarts: needs build
 	VARVE_RESTARTS=$(RESTARTS) $(GOTEST) -count=1 -timeout 0 -v ./test/restarts
 	VARVE_RELOAD=$(abspath $(BIN)) $(GOTEST) -count=1 -run '^TestTwoMounts$$' ./test/posix
-	go run ./test/torment -for $(RESTARTS) -faults reload,worker
+	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -for $(RESTARTS) -faults reload,worker
 
-# Checks histories of four mounts for linearizability, for the time LINEAR each: without faults, with a mount of 0.4.0,
-# while leaders are killed, and with writers of one file under all faults. Then follows logs with tail for as long.
+# Checks histories for linearizability, for the time LINEAR each: of four mounts, of one, with direct_io, with a mount of
+# 0.4.0, while leaders are killed, and with writers of one file under all faults. Then follows logs with tail for as long.
+# RUN=TestLinearizable/quiet runs one of them. ROWS and SKIP are as for torment.
 LINEAR  ?= 10m
 .PHONY: linear
 linear: needs
-	$(FULL) VARVE_LINEAR=$(LINEAR) $(GOTEST) -count=1 -timeout 0 -v -run '^(TestLinearizable|TestLinearizableWriters|TestTailBesideStat)$$' ./test/system
+	$(FULL) VARVE_LINEAR=$(LINEAR) VARVE_ROWS='$(ROWS)' VARVE_SKIP_ROWS='$(SKIP)' \
+	  $(GOTEST) -count=1 -timeout 0 -v -run '$(or $(RUN),TestLinearizable|TestTailBesideStat)' ./test/system
 
 # Kills the leader beside SESSIONS sessions of the real client, each of which has listed FILES files, and has 100 open and
 # 10 locked. With the defaults it needs 16 GB and ten minutes. ARGS=--help lists further options.

@@ -77,8 +77,9 @@ func (a *arena) files(tester, version, mount, other string, seed uint64) (end fu
 		t.Fatal(err)
 	}
 	args := []string{"-for", "1h", "-files", fmt.Sprint(seeds.Count(1, 2)), "-seed", fmt.Sprint(seed)}
+	args = append(args, "-shared=", "-skip", `^fail/|aio|io_uring|-512|RWF_|F_SETFL|ACL`) // releases have faults there
 	if version == first {
-		args = append(args, "-only", "write,pwritev,append,read,stat,fsync,fdatasync,close,pause")
+		args = append(args, "-rows", "/p?(read|write)", "-only", "write,append,read,stat,fsync,fdatasync,close,pause")
 	}
 	p := a.onClient("files-"+mount, exec.Command(tester, append(args, "/mnt/"+mount+dir, "/mnt/"+other+dir)...))
 	return func() error {

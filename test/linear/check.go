@@ -20,11 +20,15 @@ type History struct {
 	calls []call
 }
 
-// Check checks the file and the names, each for at most the time given. Any error but ErrUndecided has the history.
+// Check checks the bytes, the names and the rights, each for at most the time given. Any error but ErrUndecided has the history.
 func (h History) Check(patience time.Duration) error {
+	all := located(h.calls)
+	if err := tornAppend(all); err != nil {
+		return err
+	}
 	var undecided error
-	for _, names := range []bool{false, true} {
-		part := slices.DeleteFunc(located(h.calls), func(c call) bool { return c.kind.ofNames() != names || h.meetsTruncation(c) })
+	for about := range subjects {
+		part := slices.DeleteFunc(slices.Clone(all), func(c call) bool { return c.kind.subject() != about || h.meetsTruncation(c) })
 		part = bounded(part)
 		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.begun, b.begun) })
 		switch result, info := porcupine.CheckOperationsVerbose(h.model(), operations(part), patience); result {
@@ -35,6 +39,16 @@ func (h History) Check(patience time.Duration) error {
 		}
 	}
 	return undecided
+}
+
+// tornAppend looks for an append whose halves were found apart. The calls are located, and in the order of their programs.
+func tornAppend(calls []call) error {
+	for i, c := range calls {
+		if c.second && c.mark != unread && calls[i-1].mark != unread && c.at != calls[i-1].at+1 {
+			return fmt.Errorf("mount %d: %s is torn: its halves are the records %d and %d", c.mount, c.row, calls[i-1].at, c.at)
+		}
+	}
+	return nil
 }
 
 // meetsTruncation says whether c is a stat for which the kernel may have put its own size into the mount's answer.
@@ -94,6 +108,9 @@ func (h History) model() porcupine.Model {
 func operations(calls []call) (ops []porcupine.Operation) {
 	for _, c := range calls {
 		op := porcupine.Operation{Input: c, Call: c.begun, Return: c.end}
+		if c.kind == keep || c.kind == fail { // only for the report; any place will do
+			op.Return = op.Call
+		}
 		for _, met := range calls {
 			if c.kind.cached() && met.kind.changes() && c.meets(met) {
 				op.Call, op.Return = min(op.Call, met.begun), max(op.Return, met.end)
@@ -118,7 +135,7 @@ func (h History) explain(calls []call, orders [][]int) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "not linearizable: no call can follow number %d, with %v\n", len(longest), s)
 	for i, c := range calls {
-		fmt.Fprintf(&text, "%4s %8d..%-8d µs  mount %d  %v\n", places[i], c.begun/1e3, c.end/1e3, c.mount, c)
+		fmt.Fprintf(&text, "%4s %8d..%-8d µs  mount %d  %-32v %s\n", places[i], c.begun/1e3, c.end/1e3, c.mount, c, c.row)
 	}
 	return text.String()
 }

@@ -3,17 +3,25 @@ package linear
 import (
 	"errors"
 	"fmt"
+	"os"
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestLocalFileSystem: the model asks for nothing that a local disk does not give.
 func TestLocalFileSystem(t *testing.T) {
-	m := Mount{Dir: t.TempDir()}
+	dir, err := os.MkdirTemp("/var/tmp", "varve-linear-test-") // tmpfs lacks some modes of fallocate
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	rows := calls.All().Without(calls.Direct) // ext4 wants it aligned, and does not keep its cache coherent
 	for seed := range seeds.Of(t, 20) {
-		h, err := Record([]Mount{m}, fmt.Sprint(seed), Mix{Truncations: seed%2 == 0, Names: true, Parallel: seed%3 == 0}, seed)
+		mix := Mix{Truncations: seed%2 == 0, Names: true, Parallel: seed%3 == 0, Rights: []calls.Effect{calls.Permit, calls.Own, "", "", ""}[seed%5]}
+		h, err := Record([]Mount{{Dir: dir}}, fmt.Sprint(seed), rows, mix, seed)
 		if err == nil {
 			err = h.Check(time.Second)
 		}
@@ -41,7 +49,8 @@ func TestVerdicts(t *testing.T) {
 		"other bytes in a release":   {false, []call{at(9, 1, call{kind: read, at: 1, mark: 1, released: true})}},
 		"an old size":                {false, []call{at(9, 1, call{kind: seekEnd, at: 1})}},
 		"zeros behind the end":       {false, []call{at(9, 1, call{kind: read, at: 2})}},
-		"zeros behind a new end":     {true, []call{cut, at(12, 1, call{kind: read, at: 1})}},
+		"mapped zeros behind a cut":  {true, []call{cut, at(12, 1, call{kind: read, at: 1, oldSize: true})}},
+		"zeros behind a new end":     {false, []call{cut, at(12, 1, call{kind: read, at: 1})}},
 		"old bytes behind a new end": {false, []call{cut, at(12, 1, call{kind: read, at: 1, mark: 2})}},
 		"stat of an old size":        {false, []call{cut, at(12, 1, call{kind: stat, at: 2})}},
 		"stat during a truncation":   {true, []call{cut, at(10, 0, call{kind: stat, at: 7})}},
@@ -52,6 +61,14 @@ func TestVerdicts(t *testing.T) {
 		"old beside the writer":      {true, newThenOld(read, 0)},
 		"direct beside the writer":   {false, newThenOld(readDirect, 0)},
 		"a name twice":               {false, []call{at(9, 1, call{kind: list, listed: directory{1, 1}})}},
+		"cut by fallocate":           {false, []call{far, {kind: allocate, at: 2, mount: 1, begun: 9, end: 12}, at(13, 2, call{kind: stat, at: 3})}},
+		"cut by a failed call":       {false, []call{at(9, 1, call{kind: fail}), at(10, 1, call{kind: stat})}},
+		"a hole behind the end":      {true, []call{at(9, 1, call{kind: punch, at: 4}), at(10, 1, call{kind: stat, at: 2})}},
+		"old rights":                 {false, []call{at(9, 1, call{kind: permit, allowed: true}), at(10, 2, call{kind: access})}},
+		"a torn append": {false, []call{
+			at(9, 1, call{kind: appendCall, mark: 3}), at(9, 1, call{kind: appendCall, mark: 4, second: true}), at(9, 2, call{kind: appendCall, mark: 5}),
+			at(10, 0, call{kind: read, at: 2, mark: 3}), at(10, 0, call{kind: read, at: 4, mark: 4}),
+		}},
 		"moved twice": {false, []call{
 			at(9, 1, call{kind: rename, to: 1, outcome: moved}), at(9, 2, call{kind: rename, to: 2, outcome: moved}),
 		}},

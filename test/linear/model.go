@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+
+	"github.com/varvefs/varve/test/calls"
 )
 
 // kind is a kind of call.
@@ -12,7 +14,6 @@ type kind string
 const (
 	appendCall kind = "append"
 	write      kind = "write"
-	truncate   kind = "truncate"
 	read       kind = "read"
 	readDirect kind = "direct read"
 	stat       kind = "stat"
@@ -22,12 +23,42 @@ const (
 	rename     kind = "rename"
 	lookup     kind = "lookup"
 	list       kind = "list"
+	permit     kind = "permit"
+	access     kind = "access"
+
+	truncate = kind(calls.Truncate)
+	allocate = kind(calls.Allocate)
+	punch    = kind(calls.Punch)
+	zero     = kind(calls.Zero)
+	keep     = kind(calls.Keep)
+	fail     = kind(calls.Fail)
 )
 
-func (k kind) changes() bool { return k == appendCall || k == write || k == truncate || k == rename }
-func (k kind) ofNames() bool { return k == rename || k == lookup || k == list }
+// subject is a part of the state that is checked on its own.
+type subject int
+
+const (
+	ofBytes subject = iota
+	ofNames
+	ofRights
+	subjects
+)
+
+func (k kind) subject() subject {
+	switch k {
+	case rename, lookup, list:
+		return ofNames
+	case permit, access:
+		return ofRights
+	}
+	return ofBytes
+}
+
+func (k kind) changes() bool {
+	return !k.cached() && k != readDirect && k != list && k != keep && k != fail
+}
 func (k kind) cached() bool {
-	return k == read || k == stat || k == seekEnd || k == lookup || k == atLeast || k == atMost
+	return k == read || k == stat || k == seekEnd || k == lookup || k == atLeast || k == atMost || k == access
 }
 
 // mark tells records apart, and the files that are renamed. Every byte of a record is its mark.
@@ -54,6 +85,7 @@ type directory [4]mark
 // call is a call with its result.
 type call struct {
 	kind       kind
+	row        string
 	mount      int
 	begun, end int64 // ns
 	released   bool  // by a mount of 0.4.0
@@ -62,6 +94,9 @@ type call struct {
 	more    int // further records that a write has covered
 	mark    mark
 	last    bool // a direct read has met the end behind this record
+	oldSize bool // see calls.OldSize
+	second  bool // an append is the second half of the call that has the mark before
+	allowed bool
 	to      int
 	outcome outcome
 	listed  directory
@@ -79,10 +114,12 @@ func (c call) String() string {
 	switch c.kind {
 	case appendCall:
 		return fmt.Sprintf("append %d", c.mark)
-	case truncate, stat, seekEnd, atLeast, atMost:
+	case truncate, stat, seekEnd, atLeast, atMost, allocate, punch, zero, keep, fail:
 		return fmt.Sprintf("%s %d", c.kind, c.at)
 	case rename:
 		return fmt.Sprintf("rename %d to %d: %s", c.at, c.to, c.outcome)
+	case permit, access:
+		return fmt.Sprintf("%s %v", c.kind, c.allowed)
 	case list:
 		return fmt.Sprintf("list %v", c.listed)
 	}
@@ -97,10 +134,11 @@ type state struct {
 	records   string // a mark for each
 	shortened bool
 	names     directory
+	allowed   bool // another user may read
 }
 
 func (s state) String() string {
-	return fmt.Sprintf("records %v, names %v", []byte(s.records), s.names)
+	return fmt.Sprintf("records %v, names %v, access %v", []byte(s.records), s.names, s.allowed)
 }
 
 func (s state) record(at int) mark {
@@ -122,15 +160,23 @@ func (s state) step(c call) (ok bool, next state) {
 	case appendCall:
 		s.records += string([]byte{byte(c.mark)})
 		return c.mark == unread || c.at == size, s
-	case write:
+	case write, zero, punch:
 		records := []byte(s.padded(c.reach()))
 		copy(records[c.at:], bytes.Repeat([]byte{byte(c.mark)}, c.more+1))
-		s.records = string(records)
+		if s.records = string(records); c.kind == punch {
+			s.records = s.records[:size]
+		}
+	case allocate:
+		s.records = s.padded(c.reach())
+	case permit:
+		s.allowed = c.allowed
+	case access:
+		return c.allowed == s.allowed, s
 	case truncate:
 		s.records, s.shortened = s.padded(c.at)[:c.at], s.shortened || c.at < size
 	case read:
 		has, early := s.record(c.at), c.released && (c.mark == behind || c.mark == hole)
-		return c.mark == has || s.shortened && has == behind && c.mark == hole || early, s
+		return c.mark == has || s.shortened && (c.oldSize || c.released) && has == behind && c.mark == hole || early, s
 	case readDirect:
 		return c.mark == s.record(c.at) && (!c.last || c.at == size-1), s
 	case stat, seekEnd:

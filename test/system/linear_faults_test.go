@@ -56,10 +56,11 @@ func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, lo
 	}
 	mixes := []linear.Mix{{Parallel: true, Make: clone}, {Parallel: true, Truncations: true, Make: clone}}
 
+	check := newHistoryCheck(t, seed, mixes)
 	var histories sync.WaitGroup
 	var over atomic.Bool
 	random := rand.New(rand.NewPCG(seed, 0))
-	histories.Go(func() { checkMixes(t, mounts, mixes, &seed, func() bool { return !over.Load() }) })
+	histories.Go(func() { check.run(t, mounts, func() bool { return !over.Load() }) })
 	func() {
 		defer histories.Wait()
 		defer over.Store(true)

@@ -12,37 +12,50 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/test/calls"
+	"github.com/varvefs/varve/test/lan"
 	"github.com/varvefs/varve/test/linear"
 	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
 )
 
 // TestLinearizable checks histories of four mounts; package linear says against what. VARVE_LINEAR is for how long
-// each subtest goes on.
+// each subtest goes on. VARVE_ROWS and VARVE_SKIP_ROWS are regular expressions that select rows of test/calls.
 func TestLinearizable(t *testing.T) { seeds.Run(t, testLinearizable) }
 
 func testLinearizable(t *testing.T, seed uint64) {
 	long, _ := time.ParseDuration(os.Getenv("VARVE_LINEAR"))
-	_, released := testbed.Released(t, "0.4.0")
 	c := start(t, "--ha")
-	mounts := []linear.Mount{{Dir: c.mnt}}
-	metrics := ports.Free(t)
-	for i, with := range []string{program, program, program, released} {
-		t.Setenv("VARVE_MOUNT_HTTP", map[int]string{0: metrics}[i])
-		m := linear.Mount{Dir: filepath.Join(t.TempDir(), fmt.Sprint(i+1)), Released: with == released}
-		c.Program = with
-		c.must(c.Mount(nil, m.Dir))
-		c.Program = program
+	mount := func(t *testing.T, m linear.Mount, args ...string) linear.Mount {
+		c := &cluster{Cluster: c.Cluster, t: t}
+		m.Dir = filepath.Join(t.TempDir(), "mnt"+filepath.Base(t.TempDir())) // it names the log
+		c.must(c.Mount(nil, m.Dir, args...))
 		t.Cleanup(func() { c.unmount(m.Dir) })
-		mounts = append(mounts, m)
+		return m
 	}
-	for name, mounts := range map[string][]linear.Mount{"quiet": mounts[:4], "with 0.4.0": mounts[1:]} {
-		t.Run(name, func(t *testing.T) {
-			begun := time.Now()
-			checkHistories(t, mounts, &seed, func() bool { return time.Since(begun) < long })
-		})
+	metrics := ports.Free(t)
+	mounts := []linear.Mount{{Dir: c.mnt}, mount(t, linear.Mount{}, "--http", metrics), mount(t, linear.Mount{}), mount(t, linear.Mount{})}
+	check := newHistoryCheck(t, seed, linearMixes(long > 0))
+	forLong := func(t *testing.T, mounts ...linear.Mount) {
+		begun := time.Now()
+		check.run(t, mounts, func() bool { return time.Since(begun) < long })
 	}
+	t.Run("quiet", func(t *testing.T) { forLong(t, mounts...) })
+	t.Run("one mount", func(t *testing.T) { forLong(t, mounts[0]) })
+	t.Run("direct_io", func(t *testing.T) {
+		exact := func() linear.Mount { return mount(t, linear.Mount{Exact: true}, "-o", "direct_io") }
+		forLong(t, exact(), exact(), exact())
+	})
+	t.Run("with 0.4.0", func(t *testing.T) {
+		if os.Getenv("VARVE_VM") != "" {
+			t.Skip("the machine cannot build a release")
+		}
+		_, c.Program = testbed.Released(t, "0.4.0")
+		defer func() { c.Program = program }()
+		forLong(t, mounts[1], mounts[2], mounts[3], mount(t, linear.Mount{Released: true}))
+	})
 	t.Run("sharing W", func(t *testing.T) {
 		none := func() bool {
 			return strings.Contains(get(t, "http://"+metrics+"/metrics"), "varve_client_recalled_chunks_total 0\n")
@@ -51,7 +64,7 @@ func testLinearizable(t *testing.T, seed uint64) {
 			if tries == 20 {
 				t.Fatal("a mount has never handed a chunk over")
 			}
-			checkHistories(t, mounts[:4], &seed, func() bool { return false })
+			check.run(t, mounts, func() bool { return false })
 		}
 	})
 	t.Run("failovers", func(t *testing.T) {
@@ -61,7 +74,7 @@ func testLinearizable(t *testing.T, seed uint64) {
 		defer over.Store(true)
 		c := &cluster{Cluster: c.Cluster, t: t}
 		lead := c.awaitWhole()
-		histories.Go(func() { checkHistories(t, mounts[:4], &seed, func() bool { return !over.Load() }) })
+		histories.Go(func() { check.run(t, mounts, func() bool { return !over.Load() }) })
 		for begun, again := time.Now(), true; again; again = time.Since(begun) < long && !t.Failed() {
 			time.Sleep(200 * time.Millisecond) // into a history
 			c.must(syscall.Kill(int(lead.Pid), syscall.SIGKILL))
@@ -72,31 +85,57 @@ func testLinearizable(t *testing.T, seed uint64) {
 	})
 }
 
-// checkHistories checks one history of each mix, and then goes on while more are wanted.
-func checkHistories(t *testing.T, mounts []linear.Mount, seed *uint64, more func() bool) {
-	// Only a long run truncates: the kernel makes the exceptions of the model there, and it may have further ones.
-	mixes := []linear.Mix{{}, {Parallel: true}, {Names: true}}
-	if os.Getenv("VARVE_LINEAR") != "" {
-		mixes = append(mixes, linear.Mix{Truncations: true}, linear.Mix{Parallel: true, Truncations: true})
+// linearMixes truncate only in a long run: the kernel makes the exceptions of the model there, and it may have further ones.
+func linearMixes(long bool) []linear.Mix {
+	limit := func(dir string) error {
+		_, err := (*lan.Host)(nil).RunFor(process.Patience, program, "quota", "set", "--length", fmt.Sprint(int64(calls.QuotaLength)), dir)
+		return err
 	}
-	checkMixes(t, mounts, mixes, seed, more)
+	mixes := []linear.Mix{{Limit: limit}, {Parallel: true}, {Names: true, Rights: calls.Permit}}
+	if long {
+		mixes = append(mixes, []linear.Mix{
+			{}, {Rights: calls.Permit}, {Rights: calls.Own}, {Truncations: true}, {Parallel: true, Truncations: true},
+		}...)
+	}
+	return mixes
 }
 
-func checkMixes(t *testing.T, mounts []linear.Mount, mixes []linear.Mix, seed *uint64, more func() bool) {
-	n, undecided := 0, 0
-	for ; !t.Failed() && (n < len(mixes) || more()); n++ {
-		*seed++
-		h, err := linear.Record(mounts, fmt.Sprint(*seed), mixes[n%len(mixes)], *seed)
+// historyCheck records and checks the histories of a test, and logs at its end how often each row has run.
+type historyCheck struct {
+	rows  calls.Selection
+	mixes []linear.Mix
+	seed  uint64 // of the last history
+}
+
+func newHistoryCheck(t *testing.T, seed uint64, mixes []linear.Mix) *historyCheck {
+	rows, err := calls.Select(os.Getenv("VARVE_ROWS"), os.Getenv("VARVE_SKIP_ROWS"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows = linear.Rows(rows)
+	t.Cleanup(func() { t.Log(rows.Counts()) })
+	return &historyCheck{rows, mixes, seed}
+}
+
+// run decides one history of each mix, and then goes on while more are wanted. An undecided one is replaced by another of
+// its mix. That may happen to a tenth of them, and to ten more on a busy machine.
+func (c *historyCheck) run(t *testing.T, mounts []linear.Mount, more func() bool) {
+	decided, undecided := 0, 0
+	for !t.Failed() && (decided < len(c.mixes) || more()) {
+		c.seed++
+		h, err := linear.Record(mounts, fmt.Sprint(c.seed), c.rows, c.mixes[decided%len(c.mixes)], c.seed)
 		if err == nil {
 			err = h.Check(time.Duration(seeds.Count(1, 5)) * time.Second)
 		}
 		if errors.Is(err, linear.ErrUndecided) {
-			undecided++
-		} else if err != nil {
-			t.Error(err)
+			if undecided++; undecided > 10+(decided+undecided)/10 {
+				t.Error("too few histories were decided")
+			}
+		} else if decided++; err != nil {
+			t.Errorf("history %d: %v", c.seed, err)
 		}
 	}
-	t.Logf("%d histories, %d of them undecided", n, undecided)
+	t.Logf("%d histories were decided, and %d were not", decided, undecided)
 }
 
 // TestTailBesideStat follows logs of two other mounts with tail, while another program on its mount looks at them.

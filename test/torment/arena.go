@@ -13,11 +13,12 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/test/torment/model"
 )
 
-// arena is where files are tested: one mount, or two of the same file system.
+// arena is where files are tested: one mount, or several of the same file system.
 type arena struct {
 	// With -full.
 	ballast  *ballast
@@ -26,6 +27,7 @@ type arena struct {
 
 	mounts []*mount
 	only   []model.Op
+	rows   calls.Selection
 	long   bool      // files are long enough to be erasure-coded
 	log    io.Writer // of reports
 
@@ -38,11 +40,13 @@ type arena struct {
 	found int
 	kills []kill // of daemons
 
-	hung atomic.Bool // a step does not end
+	hung    atomic.Bool            // a step does not end
+	overdue atomic.Pointer[string] // the shared file that does not
 
-	doneFiles, doneSteps atomic.Int64
-	slowest              atomic.Int64 // nanoseconds of a step
-	sharedChunks         atomic.Int64 // that mounts have acquired from masters that were counted
+	sharedFiles, sharedCalls atomic.Int64
+	doneFiles, doneSteps     atomic.Int64
+	slowest                  atomic.Int64 // nanoseconds of a step
+	sharedChunks             atomic.Int64 // that mounts have acquired from masters that were counted
 }
 
 // kill is the death of a daemon, of which the files' steps must notice nothing.
@@ -132,7 +136,7 @@ func (a *arena) each(do func(f *file) error) {
 	wg.Wait()
 }
 
-const allFaults = "mount,worker,remount,reload,snapshot,master,chunkd,chunkd,chunkd,chunkd"
+const allFaults = "host,mount,worker,remount,reload,snapshot,master,chunkd,chunkd,chunkd,chunkd"
 
 // disturb kills processes, reloads mounts and mounts anew, until the time is over.
 func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string, rnd *rand.Rand) error {
@@ -145,6 +149,7 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 		var err error
 		on := rnd.IntN(len(a.mounts))
 		switch fault := faults[rnd.IntN(len(faults))]; fault {
+		case "host", "none": // see loseHosts
 		case "mount":
 			err = a.killMount(on, (*mount).kill)
 		case "worker":
@@ -160,7 +165,7 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 		case "master", "chunkd":
 			err = a.killDaemon(c, fault, rnd)
 		default:
-			err = fmt.Errorf("-faults has %q, which is none of leader,%s", fault, allFaults)
+			err = fmt.Errorf("-faults has %q, which is not one of none,leader,%s", fault, allFaults)
 		}
 		if err == nil {
 			err = a.loseDisk(ctx, c, rnd)
@@ -259,11 +264,11 @@ func (a *arena) watch(ends <-chan error) error {
 			return err
 		case <-time.After(time.Second):
 		}
-		f := a.stuck()
-		if f == nil || a.hung.Swap(true) {
+		report := a.stuck()
+		if report == nil || a.hung.Swap(true) {
 			continue
 		}
-		a.tell(f.steps(fmt.Errorf("HANGS for %v", longest)))
+		a.tell(report(fmt.Errorf("HANGS for %v", longest)))
 		for _, m := range a.mounts {
 			if m.c == nil {
 				return errHangs
@@ -273,12 +278,16 @@ func (a *arena) watch(ends <-chan error) error {
 	}
 }
 
-func (a *arena) stuck() *file {
+// stuck returns what describes a hang, or nil.
+func (a *arena) stuck() func(error) string {
+	if what := a.overdue.Load(); what != nil {
+		return func(err error) string { return fmt.Sprint(*what, ": ", err) }
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for f := range a.files {
 		if began := f.began.Load(); began > 0 && time.Since(time.Unix(0, began)) > longest {
-			return f
+			return f.steps
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ import (
 // moment is how long a mount's process gets to end by itself.
 const moment = 10 * time.Second
 
-// ownCluster starts a 'varve up', which starts daemons again that were killed, and two mounts. For a class it has room
+// ownCluster starts a 'varve up', which starts daemons again that were killed, and three mounts. For a class it has room
 // for ec(4,2) while a chunkserver is away, and codes what has rested for a moment.
 func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 	class, limit, ha := o.class, "8GiB", strings.Contains(o.faults, "leader")
@@ -42,8 +42,11 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 	if err := c.Up("--limit", limit, "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
 		return err
 	}
-	for _, name := range []string{"mount1", "mount2"} {
+	for _, name := range []string{"mount1", "mount2", "mount3"} {
 		m := &mount{dir: filepath.Join(filepath.Dir(c.Dir), name), c: c}
+		if o.mountOptions != "" {
+			m.args = []string{"-o", o.mountOptions}
+		}
 		if err := errors.Join(os.Mkdir(m.dir, 0o755), m.start()); err != nil {
 			return err
 		}
@@ -115,15 +118,17 @@ func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 
 // mount is a mount of the cluster, or a directory that somebody else has mounted.
 type mount struct {
-	dir string
-	c   *testbed.Cluster // nil: somebody else's
+	dir  string
+	args []string         // further ones of 'varve mount'
+	c    *testbed.Cluster // nil: somebody else's
 	*process.Process
 	dying   atomic.Bool // its process is being killed
 	crashes atomic.Int32
 }
 
 func (m *mount) start() error {
-	p, err := m.c.Daemon(nil, filepath.Base(m.dir), "mount", "--foreground", "--config", m.c.Config(), m.dir)
+	args := append([]string{"mount", "--foreground", "--config", m.c.Config(), m.dir}, m.args...)
+	p, err := m.c.Daemon(nil, filepath.Base(m.dir), args...)
 	if err != nil {
 		return err
 	}

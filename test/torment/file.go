@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/torment/model"
 )
 
@@ -25,6 +27,8 @@ type file struct {
 	began   atomic.Int64 // when the present step began, 0: there is none
 	plan    *model.Planner
 	history *model.History
+	rows    calls.Selection
+	random  *rand.Rand // draws rows
 	on      []*handles // by mount
 	made    []done     // all steps
 	failure error      // found while the gate was locked
@@ -43,11 +47,13 @@ type done struct {
 func (a *arena) newFile(seed uint64) (*file, error) {
 	f := &file{a: a, seed: seed, name: fmt.Sprintf("torment-%d", seed), born: time.Now(),
 		plan: model.NewPlanner(seed, len(a.mounts), a.only), history: model.NewHistory(len(a.mounts))}
+	f.random = rand.New(rand.NewPCG(seed, 0))
+	f.rows = a.rows.Without(calls.Quota).Sample(f.random)
 	if a.long {
 		f.plan.Lengthen()
 	}
 	for _, m := range a.mounts {
-		f.on = append(f.on, &handles{path: filepath.Join(m.dir, f.name), open: map[model.Via]int{}})
+		f.on = append(f.on, &handles{File: f.rows.File(filepath.Join(m.dir, f.name))})
 	}
 	a.names.RLock()
 	defer a.names.RUnlock()
@@ -56,11 +62,7 @@ func (a *arena) newFile(seed uint64) (*file, error) {
 	a.mu.Lock()
 	a.files[f] = true
 	a.mu.Unlock()
-	fd, err := openFile(f.on[0].path, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL)
-	if err == nil {
-		err = errors.Join(unix.Fsync(fd), unix.Close(fd), syncDir(a.mounts[0].dir))
-	}
-	return f, err
+	return f, errors.Join(createSynced(f.on[0].Path, nil), syncDir(a.mounts[0].dir))
 }
 
 // next makes one step.
@@ -116,6 +118,11 @@ func (f *file) choose() model.Step {
 	if s.Op == model.Pause {
 		f.note(s.String())
 	}
+	rows := f.rows
+	if s.Via == model.Direct {
+		rows = f.a.rows.Where(func(r *calls.Row) bool { return r.Has(calls.Direct) })
+	}
+	s.Row = rows.Draw(f.random, calls.Effect(s.Op))
 	return s
 }
 
@@ -139,19 +146,22 @@ func (f *file) do(s model.Step) (err error) {
 	f.note(s.String())
 	h := f.on[s.On]
 	switch s.Op {
-	case model.Load, model.Store, model.SpliceOut, model.Sendfile, model.Copy:
-		if err := f.stat(s.On); err != nil { // as programs do, which must know the size
-			return err
-		}
-	}
-	switch s.Op {
-	case model.Read, model.Load, model.SpliceOut:
+	case model.Read, model.Load:
 		return f.read(s)
-	case model.Stat:
-		return f.stat(s.On)
-	case model.End:
-		size, err := h.end()
-		return cmp.Or(err, f.compareSize(s.Op, s.On, size))
+	case model.Stat, model.End:
+		return f.compareSize(s)
+	case model.Close:
+		err = h.close()
+	case model.List:
+		err = h.list()
+	case model.Syncfs:
+		if err = h.syncfs(); err == unix.EIO && f.a.mounts[s.On].crashes.Load() > 0 {
+			err = h.syncfs() // the kernel reports once that pages of any file could not be written
+		}
+	case model.Store, model.Copy:
+		if err = f.stat(s.On); err == nil { // they need their bytes to exist
+			_, err = h.call(s)
+		}
 	case model.Holes:
 		err = f.holes(s.On)
 	case model.Replace, model.Recreate:
@@ -160,16 +170,9 @@ func (f *file) do(s model.Step) (err error) {
 			err = errors.Join(err, other.close())
 		}
 	default:
-		if s.Changes() {
-			err = h.change(s)
-		} else {
-			err = h.hint(s)
-		}
-		if s.Op == model.Syncfs && err == unix.EIO && f.a.mounts[s.On].crashes.Load() > 0 {
-			err = h.hint(s) // the kernel reports once that pages of any file could not be written
-		}
+		_, err = h.call(s)
 	}
-	if _, ok := fallocModes[s.Op]; ok && errors.Is(err, unix.EOPNOTSUPP) && f.a.mounts[s.On].c == nil {
+	if errors.Is(err, unix.EOPNOTSUPP) && s.Data == nil && f.a.mounts[s.On].c == nil {
 		return nil // not each file system has all modes
 	}
 	if err == nil {
@@ -187,20 +190,24 @@ func (f *file) read(s model.Step) error {
 }
 
 func (f *file) stat(on int) error {
-	size, err := f.on[on].size(len(f.made)%2 == 0)
-	return cmp.Or(err, f.compareSize(model.Stat, on, size))
+	s := model.Step{Op: model.Stat, On: on}
+	if len(f.made)%2 == 0 {
+		s.Row = calls.Named("stat/stat")
+	}
+	return f.compareSize(s)
 }
 
-func (f *file) compareSize(by model.Op, on int, size int64) error {
-	if want := f.history.Now().Size(); size != want {
-		return &difference{fmt.Sprintf("%s on mount %d: size %#x instead of %#x", by, on+1, size, want), on, -1, 0}
+func (f *file) compareSize(s model.Step) error {
+	got, err := f.on[s.On].call(s)
+	if want := f.history.Now().Size(); err == nil && got.Size != want {
+		return &difference{fmt.Sprintf("%v: size %#x instead of %#x", s, got.Size, want), s.On, -1, 0}
 	}
-	return nil
+	return err
 }
 
 // holes looks for bytes that are not zero in what SEEK_DATA and SEEK_HOLE call holes.
 func (f *file) holes(on int) error {
-	fd, err := f.on[on].fd(model.Plain)
+	fd, err := f.on[on].Fd()
 	if err != nil {
 		return err
 	}
@@ -310,13 +317,13 @@ func (f *file) remove() error {
 	for _, h := range f.on {
 		errs = append(errs, h.close())
 	}
-	return errors.Join(append(errs, unix.Unlink(f.on[0].path))...)
+	return errors.Join(append(errs, unix.Unlink(f.on[0].Path))...)
 }
 
 // reportsLoss reports whether fsync of a new descriptor fails. The kernel reports lost pages once without asking the
 // worker, which reports a loss once, too. So the third fsync must succeed.
 func (f *file) reportsLoss(on int) (bool, error) {
-	fd, err := openFile(f.on[on].path, unix.O_RDONLY)
+	fd, err := calls.Open(f.on[on].Path, unix.O_RDONLY)
 	if err != nil {
 		return false, err
 	}
@@ -353,7 +360,7 @@ func (f *file) survive(on int, remounted bool) error {
 		return cmp.Or(f.stat(on), f.every(on))
 	}
 	var st unix.Stat_t
-	if err := again(func() error { return unix.Stat(f.on[on].path, &st) }); err != nil {
+	if err := unix.Stat(f.on[on].Path, &st); err != nil {
 		return err
 	}
 	if least, most := f.history.Sizes(); !unsure && (st.Size < least || st.Size > most) {

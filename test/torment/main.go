@@ -1,11 +1,13 @@
 // Torment looks for wrong bytes: it does to files whatever programs do to them, in a random order,
 // and compares all that it reads with a model. On a cluster of its own it also kills chunkservers
-// and the processes of mounts, and mounts anew.
+// and the processes of mounts, and mounts anew. Its calls are rows of test/calls. Some files get one call at a time, on
+// any mount; others get calls on all mounts at once (package shared).
 //
-//	go run ./test/torment [-for 2h] [-varve bin/varve]    # on a cluster of its own with two mounts
-//	go run ./test/torment [-for 2h] DIR [OTHERDIR]        # in a directory, or two mounts of one file system
+//	go run ./test/torment [-for 2h] [-varve bin/varve]    # on a cluster of its own with three mounts
+//	go run ./test/torment [-for 2h] DIR...                # in a directory, or several mounts of one file system
 //	go run ./test/torment -class 'ec(4,2)'                # on seven chunkservers that code and fold at once
 //	go run ./test/torment -site -for 2h                   # as one of the jobs of a site with eight mounts; see site.go
+//	go run ./test/torment -files 0 -rows '^append/aio'    # only shared files, and only some calls
 //	go run ./test/torment -full 85                        # on disks that are 85 % full, and are lost one at a time
 //
 // A failure names the seed of its file; -seed SEED -files 1 begins with the same steps again, as far
@@ -23,12 +25,17 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/test/torment/model"
+	"github.com/varvefs/varve/test/torment/shared"
 )
 
 // options are the flags.
@@ -45,6 +52,8 @@ type options struct {
 	log     string
 	dirs    []string // of somebody else's mounts
 
+	rows, skip, shared, mountOptions string
+
 	site           bool
 	every, slowest time.Duration
 	packaging      string
@@ -55,7 +64,11 @@ func main() {
 	flag.DurationVar(&o.length, "for", time.Minute, "how long")
 	flag.Uint64Var(&o.seed, "seed", 0, "of the first file, the next has the next number; 0: any")
 	flag.IntVar(&o.files, "files", 4, "files at a time")
-	flag.StringVar(&o.only, "only", "", "use only these steps and reads, such as write,ftruncate,fsync")
+	flag.StringVar(&o.only, "only", "", "use only these steps and reads, such as write,truncate,fsync")
+	flag.StringVar(&o.rows, "rows", "", "draw only the rows of test/calls whose names match this regular expression")
+	flag.StringVar(&o.skip, "skip", "", "and none that match this one")
+	flag.StringVar(&o.shared, "shared", shared.Workloads, "workloads of the files that all mounts use at once; empty: none")
+	flag.StringVar(&o.mountOptions, "o", "", "options of the mounts, such as direct_io")
 	flag.StringVar(&o.faults, "faults", allFaults, "what is killed or done every few seconds; leader, in place of master, has several run")
 	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
 	flag.IntVar(&o.full, "full", 0, "fill the disks to this percentage, and lose one every few minutes; needs 9 GB")
@@ -89,8 +102,11 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		out = io.MultiWriter(out, f)
 	}
 	a := &arena{log: out, files: map[*file]bool{}, long: o.class != ""}
-	for _, name := range strings.FieldsFunc(o.only, func(r rune) bool { return r == ',' }) {
+	for _, name := range list(o.only) {
 		a.only = append(a.only, model.Op(name))
+	}
+	if a.rows, err = o.selectRows(); err != nil {
+		return err
 	}
 	if o.site {
 		return a.runSite(ctx, o)
@@ -109,6 +125,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		if err := a.ownCluster(c, o); err != nil {
 			return err
 		}
+		if err := a.makeDirs(c); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintf(out, "%s: the first seed is %d\n", time.Now().Format(time.DateTime), o.seed)
 	ctx, cancel := context.WithTimeout(ctx, o.length)
@@ -117,6 +136,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if err == nil && a.ballast != nil {
 		err = a.ballast.checkAll()
 	}
+	fmt.Fprintln(out, a.rows.Counts())
 	fmt.Fprintln(out, a.summary())
 	if c != nil {
 		a.countShared(c)
@@ -128,15 +148,38 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	return err
 }
 
+// list splits the value of a flag at its commas.
+func list(value string) []string {
+	return strings.FieldsFunc(value, func(r rune) bool { return r == ',' })
+}
+
+// selectRows leaves O_DIRECT out on a local file system, which wants it aligned and does not keep its cache coherent.
+func (o options) selectRows() (calls.Selection, error) {
+	rows, err := calls.Select(o.rows, o.skip)
+	if fs := new(unix.Statfs_t); len(o.dirs) > 0 && unix.Statfs(o.dirs[0], fs) == nil && fs.Type != unix.FUSE_SUPER_MAGIC {
+		rows = rows.Without(calls.Direct)
+	}
+	return rows, err
+}
+
 // torment tests files while the processes of the cluster, if there is one, are killed.
 func (a *arena) torment(ctx context.Context, c *testbed.Cluster, o options) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go a.progress(ctx)
-	work := []func() error{func() error { a.run(ctx, o.seed, o.files); return nil }}
+	var work []func() error
+	if o.files > 0 {
+		work = append(work, func() error { a.run(ctx, o.seed, o.files); return nil })
+	}
+	for _, workload := range list(o.shared) {
+		work = append(work, func() error { a.share(ctx, workload, o.seed); return nil })
+	}
 	if c != nil {
 		faults := strings.Split(cmp.Or(o.faults, allFaults), ",")
 		work = append(work, func() error { return a.disturb(ctx, c, faults, rand.New(rand.NewPCG(o.seed, 0))) })
+		if slices.Contains(faults, "host") {
+			work = append(work, func() error { return a.loseHosts(ctx, c, rand.New(rand.NewPCG(o.seed, 2))) })
+		}
 	}
 	if a.ballast != nil {
 		work = append(work, func() error { return a.ballast.churn(ctx, rand.New(rand.NewPCG(o.seed, 1))) })
@@ -180,5 +223,6 @@ func (a *arena) progress(ctx context.Context) {
 }
 
 func (a *arena) summary() string {
-	return fmt.Sprintf("%s: %d files with %d steps, %d of them wrong", time.Now().Format(time.DateTime), a.doneFiles.Load(), a.doneSteps.Load(), a.differences())
+	return fmt.Sprintf("%s: %d files with %d steps and %d shared files with %d calls, %d of them wrong", time.Now().Format(time.DateTime),
+		a.doneFiles.Load(), a.doneSteps.Load(), a.sharedFiles.Load(), a.sharedCalls.Load(), a.differences())
 }

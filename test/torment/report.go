@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/torment/model"
 )
 
@@ -118,13 +119,13 @@ func (f *file) where(d *difference) string {
 	mount, other := look("around the page cache:", d.on, model.Direct), false
 	for on := range f.on {
 		if on != d.on {
-			other = look("on the other mount:", on, model.Direct)
+			other = look(fmt.Sprintf("on mount %d:", on+1), on, model.Direct)
 		}
 	}
 	time.Sleep(2500 * time.Millisecond) // all is written back
 	stays := !look("2.5 s later:", d.on, model.Plain)
-	_ = f.on[d.on].hint(model.Step{Op: model.Fsync})
-	_ = f.on[d.on].hint(model.Step{Op: model.Forget})
+	_, _ = f.on[d.on].call(model.Step{Op: model.Fsync})
+	_, _ = f.on[d.on].call(model.Step{Row: calls.Named("keep/DONTNEED/O_RDWR")})
 	stored := look("after fsync, pages dropped:", d.on, model.Plain)
 	b.WriteString("the wrong bytes ")
 	switch {
@@ -137,7 +138,7 @@ func (f *file) where(d *difference) string {
 	case other || len(f.on) == 1:
 		b.WriteString("are in the mount")
 	default:
-		b.WriteString("were in both mounts")
+		b.WriteString("were in several mounts")
 	}
 	if stored && !stays {
 		b.WriteString(", until all was written back")

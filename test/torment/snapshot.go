@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/testbed"
-	"github.com/varvefs/varve/test/torment/model"
 )
 
 // snapshot takes one between the files' steps, and compares it with their models. It stays until the next, so that the
@@ -51,13 +51,9 @@ func (f *file) frozen(on int, path string) error {
 	if info.Size() != size {
 		return &difference{fmt.Sprintf("size %#x in the snapshot instead of %#x", info.Size(), size), on, -1, 0}
 	}
-	fd, err := openFile(path, os.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	h := &handles{path: path, open: map[model.Via]int{model.Plain: fd}}
+	h := &handles{File: f.rows.File(path)}
 	for _, s := range f.plan.Whole(size) {
-		s.On, s.Via = on, model.Plain
+		s.On, s.Row = on, calls.Named("read/pread/O_RDONLY")
 		got, err := h.read(s)
 		if err == nil {
 			err = f.compare(s, got)

@@ -7,10 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/test/torment/model"
+	"github.com/varvefs/varve/test/torment/shared"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
@@ -20,7 +22,7 @@ func TestMinute(t *testing.T) { seeds.Run(t, testMinute) }
 
 func testMinute(t *testing.T, seed uint64) {
 	process.NeedFuse(t)
-	o := options{length: time.Duration(seeds.Count(25, 60)) * time.Second, files: 4, program: testbed.Program(), seed: seed}
+	o := options{length: time.Duration(seeds.Count(25, 60)) * time.Second, files: 4, shared: shared.Workloads, program: testbed.Program(), seed: seed}
 	if err := run(t.Context(), o, t.Output()); err != nil {
 		t.Error(err)
 	}
@@ -39,14 +41,14 @@ func local(t *testing.T) string {
 
 // On a local file system there is nothing to find.
 func TestLocal(t *testing.T) {
-	if err := run(t.Context(), options{length: 3 * time.Second, seed: 1, files: 4, dirs: []string{local(t)}}, t.Output()); err != nil {
+	if err := run(t.Context(), options{length: 3 * time.Second, seed: 1, files: 4, shared: shared.Workloads, dirs: []string{local(t)}}, t.Output()); err != nil {
 		t.Error(err)
 	}
 }
 
 // One wrong byte is found, wherever it is: at either end, or in the midst, which in some files is a long hole.
 func TestNotices(t *testing.T) {
-	a := &arena{files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}, only: []model.Op{model.Write, model.Resize, model.ResizePath}}
+	a := &arena{rows: calls.All().Without(calls.Direct), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}, only: []model.Op{model.Write, model.Resize}}
 	var short, sparse int
 	for seed := uint64(1); short < 3 || sparse < 3; seed++ {
 		f := lived(t, a, seed)
@@ -60,11 +62,11 @@ func TestNotices(t *testing.T) {
 			sparse++
 		}
 		for _, off := range []int64{0, size / 2, size - 1} {
-			flip(t, f.on[0].path, off)
+			flip(t, f.on[0].Path, off)
 			if err, d := f.finish(), new(difference); !errors.As(err, &d) || d.off != off || d.n != 1 {
 				t.Fatalf("seed %d, byte %#x of %#x: %v", seed, off, size, err)
 			}
-			flip(t, f.on[0].path, off)
+			flip(t, f.on[0].Path, off)
 		}
 		if err := f.finish(); err != nil {
 			t.Fatalf("seed %d, with all bytes right again: %v", seed, err)
@@ -74,8 +76,8 @@ func TestNotices(t *testing.T) {
 
 // A write that is gone although fsync succeeds is found.
 func TestNoticesUnreportedLoss(t *testing.T) {
-	f, err := (&arena{files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}}).newFile(1)
-	if err = errors.Join(err, f.do(model.Step{Op: model.Write, N: 1, Data: []byte{1}}), os.Truncate(f.on[0].path, 0)); err != nil {
+	f, err := (&arena{rows: calls.All().Without(calls.Direct), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}}).newFile(1)
+	if err = errors.Join(err, f.do(model.Step{Op: model.Write, N: 1, Data: []byte{1}}), os.Truncate(f.on[0].Path, 0)); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.survive(0, true); !errors.As(err, new(*difference)) {

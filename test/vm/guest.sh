@@ -52,7 +52,7 @@ boot() {
   LD_LIBRARY_PATH=$libraries exec timeout --foreground "${LIMIT:-1h}" "$tools/usr/bin/qemu-system-x86_64" \
     -L "$tools/usr/share/qemu" -L "$tools/usr/share/seabios" -cpu Westmere -m 8G "$@" \
     -vga none -display none -serial stdio -no-reboot -kernel "$kernel/boot/vmlinuz-$release" -initrd initrd \
-    -append 'console=ttyS0 quiet cryptomgr.notests mitigations=off panic=-1' </dev/null
+    -append 'console=ttyS0 quiet cryptomgr.notests mitigations=off preempt=full panic=-1' </dev/null
 }
 
 rm -rf root; mkdir -p root/{bin,etc,lib/modules/"$release"}

@@ -22,15 +22,23 @@ echo '127.0.0.1 localhost vm' >/etc/hosts
 hostname vm
 ip link set lo up
 ip address add 10.0.0.1/24 dev lo
-echo "Linux $(uname -r)"
+mount -t debugfs debug /sys/kernel/debug
+echo "Linux $(uname -r), $(nproc) processors, preemption: $(cat /sys/kernel/debug/sched/preempt)"
+grep -qF '(full)' /sys/kernel/debug/sched/preempt || { echo 'preempt=full is not in force'; poweroff -f; }
 
-only=$(cat /run-only)
+. /settings
+only=$RUN
 failed=
 /bin/posix.test -test.v -test.short -test.run "${only:-^Test(IO|TwoMounts|UnusualCalls|FileHandles|SnapDir|LostLocks|LocalLocks)$}" || failed=1
-VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$(cat /restarts) /bin/restarts.test -test.v -test.run "$only" || failed=1
+VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$RESTARTS /bin/restarts.test -test.v -test.run "$only" || failed=1
 if echo Torment | grep -Eq "$only"; then
-  torment -varve /bin/varve -state /tmp/torment -for "$(cat /restarts)" -files 2 -faults reload,worker || failed=1
+  torment -varve /bin/varve -state /tmp/torment -for "${TORMENT:-$RESTARTS}" -files 2 -faults "${FAULTS:-reload,worker,host}" \
+    -rows "$ROWS" -skip "$SKIP" $ARGS || failed=1
 fi
+case ${only:-TestLinearizable} in TestLinearizable*)
+  VARVE_PROGRAM=/bin/varve VARVE_LINEAR=$LINEAR VARVE_ROWS=$ROWS VARVE_SKIP_ROWS=$SKIP \
+    /bin/system.test -test.v -test.run "${only:-TestLinearizable}" -test.skip Writers || failed=1
+esac
 /bin/vm.test -test.v -test.run "$only" || failed=1
 [ -n "$failed" ] || echo 'all tests have passed'
 poweroff -f

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/varvefs/varve/test/calls"
 )
 
 // plain is a file as a slice: what Image must be like.
@@ -70,7 +72,7 @@ func TestHistory(t *testing.T) {
 			[]string{"aaaa", "abba", "abcc", "aaca", "aabc"}, []string{"bbcc", "acca", "ab\x00c"}},
 		{"cut", []Step{write(0, 0, "aaaa"), {Op: Fsync}, {Op: Resize, Off: 1}, {Op: Resize, Off: 3}}, 1, 4,
 			[]string{"a", "aaa", "a\x00\x00", "aaaa"}, []string{"\x00\x00\x00"}},
-		{"partly durable", []Step{write(0, 0, "aaaa"), {Op: Fsync}, write(0, 0, "bbbb"), {Op: Write, Via: Dsync, Off: 1, N: 2, Data: []byte("cc")}}, 4, 4,
+		{"partly durable", []Step{write(0, 0, "aaaa"), {Op: Fsync}, write(0, 0, "bbbb"), {Op: Write, Row: calls.Named("write/pwrite/O_DSYNC"), Off: 1, N: 2, Data: []byte("cc")}}, 4, 4,
 			[]string{"acca", "bccb"}, []string{"aaaa", "bbbb"}},
 		{"the other mount syncs", []Step{write(0, 0, "aa"), {Op: Fsync, On: 1}}, 0, 2, []string{"", "aa", "\x00a"}, []string{"ba"}},
 	} {
@@ -112,7 +114,7 @@ func TestPlanner(t *testing.T) {
 			case s.Data != nil && s.N != int64(len(s.Data)),
 				s.Op == Append && s.Off != m.Size(),
 				(s.Op == Store || s.Op == Load) && (s.N == 0 || end > m.Size()),
-				(s.Op == Copy || s.Op == Sendfile) && (s.N == 0 || s.From+s.N > m.Size() || s.From < end && s.Off < s.From+s.N),
+				s.Op == Copy && (s.N == 0 || s.From+s.N > m.Size() || s.From < end && s.Off < s.From+s.N),
 				s.Via == Direct && s.Op == Write && (s.Off|s.N)%pageSize != 0,
 				loose >= 0 && s.On != loose && s.Op != Pause:
 				t.Fatalf("seed %d: %v in a file of %#x bytes", seed, s, m.Size())
@@ -136,14 +138,14 @@ func TestPlanner(t *testing.T) {
 
 // Asked for some ops only, the planner uses no others.
 func TestOnly(t *testing.T) {
-	only := []Op{Write, Resize, ResizePath}
+	only := []Op{Write, Resize}
 	for seed := range uint64(50) {
 		p := NewPlanner(seed, 1, only)
 		var m Image
 		for range 50 {
 			s := p.Next(m.Size())
 			switch s.Op {
-			case Write, Vector, Resize, ResizePath, Read, SpliceOut, Close:
+			case Write, Resize, Read, Close:
 			default:
 				t.Fatalf("seed %d: %v", seed, s)
 			}

@@ -46,18 +46,17 @@ func kinds() []kind {
 		{4, (*Planner).append, []Op{Append}},
 		{10, (*Planner).store, []Op{Store}},
 		{3, (*Planner).storeBehind, []Op{Store, Resize}},
-		{10, (*Planner).down, []Op{Resize, ResizePath}},
-		{3, (*Planner).up, []Op{Resize, ResizePath}},
-		{16, (*Planner).rewind, []Op{Write, Store, Fsync, Append, Resize, ResizePath}},
+		{10, (*Planner).down, []Op{Resize}},
+		{3, (*Planner).up, []Op{Resize}},
+		{16, (*Planner).rewind, []Op{Write, Store, Fsync, Append, Resize}},
 		{1, (*Planner).empty, []Op{Empty}},
-		{3, (*Planner).allocate, []Op{Allocate, AllocateIn, Punch, ZeroRange, ZeroRangeIn}},
-		{3, (*Planner).copy, []Op{Copy, Sendfile}},
-		{2, (*Planner).pipe, []Op{Splice, CopyIn}},
+		{3, (*Planner).allocate, []Op{Allocate, Punch, ZeroRange}},
+		{3, (*Planner).copy, []Op{Copy}},
 		{3, (*Planner).writeDirect, []Op{Write}},
 		{6, (*Planner).sync, []Op{Fsync, Fdatasync, Syncfs}},
 		{6, (*Planner).turns, []Op{Write, Fsync}},
 		{10, (*Planner).together, []Op{Write, Fsync}},
-		{2, (*Planner).hint, []Op{SyncRange, Forget, WillNeed}},
+		{6, (*Planner).hint, []Op{Keep, Fail}},
 		{6, (*Planner).pause, []Op{Pause}},
 		{2, (*Planner).close, []Op{Close}},
 		{1, (*Planner).replace, []Op{Replace, Recreate}},
@@ -230,21 +229,8 @@ func (p *Planner) inside() int64 {
 
 func (p *Planner) top() int64 { return p.base + window }
 
-func (p *Planner) writeVia() (Op, Via) {
-	switch p.rnd.IntN(16) {
-	case 0:
-		return Write, Sync
-	case 1:
-		return Write, Dsync
-	case 2, 3:
-		return Vector, Plain
-	}
-	return Write, Plain
-}
-
 func (p *Planner) put(on int, off, n int64) {
-	op, via := p.writeVia()
-	p.do(Step{Op: op, Via: via, On: on, Off: off, Data: p.data(n)})
+	p.do(Step{Op: Write, On: on, Off: off, Data: p.data(n)})
 }
 
 func (p *Planner) write() {
@@ -269,19 +255,14 @@ func (p *Planner) behind() {
 
 func (p *Planner) append() {
 	if p.size < p.top() {
-		p.do(Step{Op: Append, Via: Appending, On: p.turn(), Off: p.size, Data: p.data(p.upTo([]int64{100, 5000, most}[p.rnd.IntN(3)]))})
+		p.do(Step{Op: Append, On: p.turn(), Off: p.size, Data: p.data(p.upTo([]int64{100, 5000, most}[p.rnd.IntN(3)]))})
 	}
-}
-
-// mapping chooses the descriptor that is mapped.
-func (p *Planner) mapping() Via {
-	return []Via{Plain, Plain, Plain, Held, Held, Held, Direct, Appending}[p.rnd.IntN(8)]
 }
 
 func (p *Planner) store() {
 	if p.size > 0 {
 		off := p.inside()
-		p.do(Step{Op: Store, Via: p.mapping(), On: p.turn(), Off: off, Data: p.data(p.upTo(min(most, p.size-off))), Msync: p.rnd.IntN(10) < 7})
+		p.do(Step{Op: Store, On: p.turn(), Off: off, Data: p.data(p.upTo(min(most, p.size-off))), Msync: p.rnd.IntN(10) < 7})
 	}
 }
 
@@ -292,11 +273,11 @@ func (p *Planner) storeBehind() {
 	if off+n > p.size {
 		p.do(Step{Op: Resize, On: on, Off: off + n})
 	}
-	p.do(Step{Op: Store, Via: p.mapping(), On: on, Off: off, Data: p.data(n), Msync: p.rnd.IntN(10) < 7})
+	p.do(Step{Op: Store, On: on, Off: off, Data: p.data(n), Msync: p.rnd.IntN(10) < 7})
 }
 
 func (p *Planner) resize(to int64) {
-	p.do(Step{Op: []Op{Resize, Resize, ResizePath}[p.rnd.IntN(3)], On: p.turn(), Off: to})
+	p.do(Step{Op: Resize, On: p.turn(), Off: to})
 }
 
 func (p *Planner) down() {
@@ -324,7 +305,7 @@ func (p *Planner) rewind() {
 		off := p.base + p.rnd.Int64N(size-p.base)
 		data := p.data(p.upTo(min(300, size-off)))
 		if p.rnd.IntN(2) == 0 {
-			p.do(Step{Op: Store, Via: p.mapping(), On: on, Off: off, Data: data, Msync: true})
+			p.do(Step{Op: Store, On: on, Off: off, Data: data, Msync: true})
 			continue
 		}
 		p.do(Step{Op: Write, On: on, Off: off, Data: data})
@@ -333,10 +314,10 @@ func (p *Planner) rewind() {
 	closes := p.rnd.IntN(3) > 0
 	for range 1 + p.rnd.IntN(4) {
 		size = max(p.base, size-p.rnd.Int64N([]int64{5000, 5000, window}[p.rnd.IntN(3)]))
-		p.do(Step{Op: []Op{Resize, ResizePath}[p.rnd.IntN(2)], On: on, Off: size})
-		s := Step{Op: Append, Via: Appending, On: on, Off: size, Data: p.data(p.upTo(most / 2))}
+		p.do(Step{Op: Resize, On: on, Off: size})
+		s := Step{Op: Append, On: on, Off: size, Data: p.data(p.upTo(most / 2))}
 		if gap := p.gap(); gap > 0 && p.rnd.IntN(2) == 0 {
-			s.Op, s.Via, s.Off = Write, Plain, size+gap
+			s.Op, s.Off = Write, size+gap
 		}
 		p.do(s)
 		if size = s.Off + int64(len(s.Data)); closes {
@@ -344,7 +325,7 @@ func (p *Planner) rewind() {
 		}
 	}
 	if p.rnd.IntN(2) == 0 { // a last cut, after which nobody may write any more
-		p.do(Step{Op: ResizePath, On: on, Off: max(p.base, size+[]int64{-1000, -100, 1, 5000}[p.rnd.IntN(4)])})
+		p.do(Step{Op: Resize, On: on, Off: max(p.base, size+[]int64{-1000, -100, 1, 5000}[p.rnd.IntN(4)])})
 		if p.life < 50 {
 			p.life = 0
 		}
@@ -358,7 +339,7 @@ func (p *Planner) empty() { p.do(Step{Op: Empty, On: p.turn()}) }
 
 func (p *Planner) allocate() {
 	off := p.base + p.rnd.Int64N(window)
-	op := []Op{Allocate, AllocateIn, Punch, Punch, ZeroRange, ZeroRangeIn}[p.rnd.IntN(6)]
+	op := []Op{Allocate, Punch, Punch, ZeroRange}[p.rnd.IntN(4)]
 	p.do(Step{Op: op, On: p.turn(), Off: off, N: p.upTo(min(most*2, p.top()-off))})
 }
 
@@ -373,11 +354,7 @@ func (p *Planner) copy() {
 	if off < from+n && from < off+n {
 		off = from + n
 	}
-	p.do(Step{Op: []Op{Copy, Copy, Sendfile}[p.rnd.IntN(3)], On: p.turn(), From: from, Off: off, N: n})
-}
-
-func (p *Planner) pipe() {
-	p.do(Step{Op: []Op{Splice, CopyIn}[p.rnd.IntN(2)], On: p.turn(), Off: p.base + p.rnd.Int64N(window), Data: p.data(p.upTo(most))})
+	p.do(Step{Op: Copy, On: p.turn(), From: from, Off: off, N: n})
 }
 
 func (p *Planner) writeDirect() {
@@ -422,7 +399,7 @@ func (p *Planner) together() {
 
 func (p *Planner) hint() {
 	off := p.base + p.rnd.Int64N(window)
-	p.do(Step{Op: []Op{SyncRange, Forget, Forget, WillNeed}[p.rnd.IntN(4)], On: p.turn(), Off: off, N: p.upTo(p.top() - off)})
+	p.do(Step{Op: []Op{Keep, Keep, Fail}[p.rnd.IntN(3)], On: p.turn(), Off: off, N: p.upTo(p.top() - off)})
 }
 
 func (p *Planner) pause() {
@@ -445,8 +422,7 @@ func (p *Planner) read() {
 	if p.rnd.IntN(2) == 0 { // what was written last
 		off = p.last.Off
 	}
-	op := []Op{Read, Read, Read, Read, Read, SpliceOut}[p.rnd.IntN(6)]
-	p.do(Step{Op: op, On: p.turn(), Off: off, N: p.upTo(most)})
+	p.do(Step{Op: Read, On: p.turn(), Off: off, N: p.upTo(most)})
 }
 
 func (p *Planner) readAll() {
@@ -460,7 +436,7 @@ func (p *Planner) readAll() {
 func (p *Planner) load() {
 	if p.size > 0 {
 		off := p.inside()
-		p.do(Step{Op: Load, Via: p.mapping(), On: p.turn(), Off: off, N: min(p.size-off, window)})
+		p.do(Step{Op: Load, On: p.turn(), Off: off, N: min(p.size-off, window)})
 	}
 }
 
