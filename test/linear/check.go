@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"strings"
 	"time"
@@ -31,11 +32,12 @@ func (h History) Check(patience time.Duration) error {
 		part := slices.DeleteFunc(slices.Clone(all), func(c call) bool { return c.kind.subject() != about || h.meetsTruncation(c) })
 		part = bounded(part)
 		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.begun, b.begun) })
-		switch result, info := porcupine.CheckOperationsVerbose(h.model(), operations(part), patience); result {
+		ops := essential(operations(part))
+		switch result, info := porcupine.CheckOperationsVerbose(h.model(), ops, patience); result {
 		case porcupine.Unknown:
 			undecided = ErrUndecided
 		case porcupine.Illegal:
-			return errors.New(h.explain(part, info.PartialLinearizations()[0]))
+			return errors.New(h.explain(part, ops, info.PartialLinearizations()[0]))
 		}
 	}
 	return undecided
@@ -98,7 +100,9 @@ func located(calls []call) []call {
 }
 
 func (h History) model() porcupine.Model {
+	seed := maphash.MakeSeed()
 	return porcupine.Model{
+		Hash: func(s any) uint64 { return maphash.Comparable(seed, s.(state)) },
 		Init: func() any { return h.start },
 		Step: func(s, c, _ any) (bool, any) { return s.(state).step(c.(call)) },
 	}
@@ -108,9 +112,6 @@ func (h History) model() porcupine.Model {
 func operations(calls []call) (ops []porcupine.Operation) {
 	for _, c := range calls {
 		op := porcupine.Operation{Input: c, Call: c.begun, Return: c.end}
-		if c.kind == keep || c.kind == fail { // only for the report; any place will do
-			op.Return = op.Call
-		}
 		for _, met := range calls {
 			if c.kind.cached() && met.kind.changes() && c.meets(met) {
 				op.Call, op.Return = min(op.Call, met.begun), max(op.Return, met.end)
@@ -121,21 +122,44 @@ func operations(calls []call) (ops []porcupine.Operation) {
 	return ops
 }
 
-// explain lists the calls, with their places in the longest of the orders that the checker has found.
-func (h History) explain(calls []call, orders [][]int) string {
+// essential leaves out the calls that any order of the others has a place for: those without a result or an effect, and
+// those that have seen the same as another within their time. Each call at the same time doubles the search.
+func essential(all []porcupine.Operation) (ops []porcupine.Operation) {
+	seen := func(op porcupine.Operation) call {
+		c := op.Input.(call)
+		c.row, c.mount, c.begun, c.end = "", 0, 0, 0
+		return c
+	}
+	slices.SortStableFunc(all, func(a, b porcupine.Operation) int { return cmp.Compare(a.Return-a.Call, b.Return-b.Call) })
+	for _, op := range all {
+		c := seen(op)
+		implies := func(o porcupine.Operation) bool { return op.Call <= o.Call && o.Return <= op.Return && seen(o) == c }
+		if c.kind.changes() || c.kind != keep && c.kind != fail && !slices.ContainsFunc(ops, implies) {
+			ops = append(ops, op)
+		}
+	}
+	return ops
+}
+
+// explain lists the calls, with their places in the longest of the orders that the checker has found; "?" for none.
+func (h History) explain(calls []call, ops []porcupine.Operation, orders [][]int) string {
 	var longest []int
 	if len(orders) > 0 {
 		longest = slices.MaxFunc(orders, func(a, b []int) int { return len(a) - len(b) })
 	}
-	places, s := map[int]string{}, h.start
+	places, s := map[call]string{}, h.start
+	for _, op := range ops {
+		places[op.Input.(call)] = "?"
+	}
 	for place, i := range longest {
-		_, s = s.step(calls[i])
-		places[i] = fmt.Sprint(place + 1)
+		c := ops[i].Input.(call)
+		_, s = s.step(c)
+		places[c] = fmt.Sprint(place + 1)
 	}
 	var text strings.Builder
 	fmt.Fprintf(&text, "not linearizable: no call can follow number %d, with %v\n", len(longest), s)
-	for i, c := range calls {
-		fmt.Fprintf(&text, "%4s %8d..%-8d µs  mount %d  %-32v %s\n", places[i], c.begun/1e3, c.end/1e3, c.mount, c, c.row)
+	for _, c := range calls {
+		fmt.Fprintf(&text, "%4s %8d..%-8d µs  mount %d  %-32v %s\n", places[c], c.begun/1e3, c.end/1e3, c.mount, c, c.row)
 	}
 	return text.String()
 }
