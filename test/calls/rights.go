@@ -3,6 +3,7 @@ package calls
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -54,6 +55,9 @@ func openAsOther(f *File, _ int, _ Args) (Result, error) {
 	defer become(0, os.Getegid(), groups)
 	if err := become(otherUser, otherUser, nil); err != nil {
 		return Result{}, err
+	}
+	if err := unix.Fstatat(dir, ".", new(unix.Stat_t), 0); err != nil {
+		return Result{}, fmt.Errorf("other users must be able to enter the directory: %w", err)
 	}
 	switch fd, err := unix.Openat(dir, filepath.Base(f.Path), unix.O_RDONLY|unix.O_CLOEXEC, 0); err {
 	case nil:

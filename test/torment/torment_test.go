@@ -32,7 +32,7 @@ func testMinute(t *testing.T, seed uint64) {
 func local(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/var/tmp", "varve-torment-test-")
-	if err != nil {
+	if err = errors.Join(err, os.Chmod(dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })

@@ -32,8 +32,8 @@ failed=
 /bin/posix.test -test.v -test.short -test.run "${only:-^Test(IO|TwoMounts|UnusualCalls|FileHandles|SnapDir|LostLocks|LocalLocks)$}" || failed=1
 VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$RESTARTS /bin/restarts.test -test.v -test.run "$only" || failed=1
 if echo Torment | grep -Eq "$only"; then
-  torment -varve /bin/varve -state /tmp/torment -for "${TORMENT:-$RESTARTS}" -files 2 -faults "${FAULTS:-reload,worker,host}" \
-    -rows "$ROWS" -skip "$SKIP" $ARGS || failed=1
+  VARVE_CHUNKD_SEGMENT_SIZE=4MiB torment -varve /bin/varve -state /tmp/torment -for "${TORMENT:-$RESTARTS}" -files 2 \
+    -faults "${FAULTS:-reload,worker,host}" -rows "$ROWS" -skip "$SKIP" $ARGS || failed=1
 fi
 case ${only:-TestLinearizable} in TestLinearizable*)
   VARVE_PROGRAM=/bin/varve VARVE_LINEAR=$LINEAR VARVE_ROWS=$ROWS VARVE_SKIP_ROWS=$SKIP \

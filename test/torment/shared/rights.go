@@ -22,6 +22,9 @@ func newRights(*file, *rand.Rand) workload { return &rights{granted: map[calls.E
 func (r *rights) step(p *program) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if p.over.Load() {
+		return nil
+	}
 	var done atomic.Bool
 	random, result := rand.New(rand.NewPCG(p.random.Uint64(), 0)), make(chan error)
 	row := p.draw(calls.Write, calls.Write, calls.Append)
