@@ -1,5 +1,6 @@
 // Package linear makes calls on one file and a few names through several mounts at once, and checks with porcupine that
-// the history is linearizable. Tests of real mounts call it. It has no state of its own and no locks.
+// the history is linearizable. The calls on the file are rows of test/calls. Tests of real mounts call it. It has no
+// state but that of a history, with one lock.
 //
 // # The model
 //
@@ -10,9 +11,13 @@
 // The kernel answers from its caches without asking the mount. It changes them before it sends a write, or after the
 // answer. So while a change is under way, a cached call on the same mount may see the state from before it or after it.
 //
-// The model has the three exceptions of docs/reference/guarantees.md. Once the file was shortened, cached reads and
-// SEEK_END may go by a larger size. A stat during a truncation on the same mount is not judged. And a size that is asked
-// for during several writes may be the end of one that another has passed. Besides, a mount of
-// 0.4.0 may go by a smaller size, behind which its kernel clears the page; it gets a single program, since with more it
-// has further faults.
+// A call for which the kernel does not ask for the size counts as one operation with the fstat before it, so it may end at
+// any size of that time. A call with 512 buffers is two operations, but the halves of an append must be adjacent. A store
+// into a mapping runs beside reads only. Whether another user may open the file is a register.
+//
+// The model has the exceptions of docs/reference/guarantees.md. Once the file was shortened, SEEK_END and calls that do
+// not ask for the size may go by a larger one. A stat during a truncation on the same mount is not judged. And a size that
+// is asked for during several writes may be the end of one that another has passed. Besides, a mount of 0.4.0 may go by
+// a smaller size, behind which its kernel clears the page; it gets a single program and the common calls, since
+// otherwise it has further faults.
 package linear

@@ -33,7 +33,7 @@ failed=
 VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$RESTARTS /bin/restarts.test -test.v -test.run "$only" || failed=1
 if echo Torment | grep -Eq "$only"; then
   VARVE_CHUNKD_SEGMENT_SIZE=4MiB torment -varve /bin/varve -state /tmp/torment -for "${TORMENT:-$RESTARTS}" -files 2 \
-    -faults "${FAULTS:-reload,worker,host}" -rows "$ROWS" -skip "$SKIP" $ARGS || failed=1
+    -faults "${FAULTS:-reload,worker,host}" -rows "$ROWS" -skip "$SKIP" $ARGS || { failed=1; tail -n 20 /tmp/torment/*.log; }
 fi
 case ${only:-TestLinearizable} in TestLinearizable*)
   VARVE_PROGRAM=/bin/varve VARVE_LINEAR=$LINEAR VARVE_ROWS=$ROWS VARVE_SKIP_ROWS=$SKIP \
