@@ -63,8 +63,7 @@ func Run(name string, paths []string, rows calls.Selection, seed uint64) (int, e
 		err = errors.Join(err, p.handles.Close())
 	}
 	if err = errors.Join(err, os.Remove(paths[0])); err != nil {
-		const shown = 60
-		err = fmt.Errorf("%s, seed %d: %w\nthe last calls:\n%s", name, seed, err, strings.Join(f.trace[max(0, len(f.trace)-shown):], ""))
+		err = fmt.Errorf("%s, seed %d: %w\nthe calls:\n%s", name, seed, err, strings.Join(f.trace, ""))
 	}
 	return len(f.trace), err
 }
