@@ -90,6 +90,7 @@ var rooms = map[string][]string{
 
 	"fuse/internal/abi":       {"inode", "status"},
 	"fuse/internal/retry":     {"inode"},
+	"fuse/internal/rights":    {"inode", "internal/access", "internal/permit", "fuse/internal/proc"},
 	"fuse/internal/timeout":   {},
 	"fuse/internal/proc":      {"fuse/internal/timeout"},
 	"fuse/internal/options":   {"client", "fuse/internal/abi"},

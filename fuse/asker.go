@@ -1,14 +1,10 @@
 package fuse
 
 import (
-	"bytes"
-	"fmt"
-	"os"
-	"strconv"
-
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
@@ -60,18 +56,6 @@ func groupsOf(ctx *transport.Request, who *gofuse.Caller) []uint32 {
 	if ctx.As.Uid != 0 {
 		return groups
 	}
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", who.Pid))
-	if err != nil {
-		return groups
-	}
-	for line := range bytes.Lines(text) {
-		if list, ok := bytes.CutPrefix(line, []byte("Groups:")); ok {
-			for _, f := range bytes.Fields(list) {
-				if id, err := strconv.ParseUint(string(f), 10, 32); err == nil {
-					groups = append(groups, uint32(id))
-				}
-			}
-		}
-	}
-	return groups
+	creds, _ := proc.CredsOf(who.Pid)
+	return append(groups, creds.Groups...)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/removers"
 	"github.com/varvefs/varve/fuse/internal/retry"
+	"github.com/varvefs/varve/fuse/internal/rights"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -57,6 +58,7 @@ type fileSystem struct {
 	removers   removers.Table
 	retries    retry.Table
 	climbers   state.Climbers
+	copies     rights.Copies
 	barriers   barriers
 	failed     failedWrites
 }
@@ -67,12 +69,13 @@ func (f *fileSystem) String() string { return "varve" }
 func (f *fileSystem) Init(*gofuse.Server) {}
 func (f *fileSystem) OnUnmount()          {}
 
-// Forget matters for directories only: another inode that is not open costs nothing here.
+// Forget drops what is known of the kernel's copy of an inode.
 func (f *fileSystem) Forget(nodeid, nlookup uint64) {
 	if state.InView(nodeid) {
 		f.nodes.Views.Forget(nodeid, nlookup)
 	} else {
 		f.aliases.Forget(inode.Ino(nodeid), nlookup)
+		f.copies.Forget(inode.Ino(nodeid))
 	}
 }
 

@@ -21,7 +21,8 @@ import (
 
 // The rule of a credential may map root, or everybody, to one user. The gate writes that user into the request and
 // marks it, so that every handler takes him for the caller. The kernel has checked the real user, and lets root pass
-// everything: for marked requests the handlers check again, at lookup, open and each change.
+// everything: for marked requests the handlers check again, at lookup, open and each change. For other requests see
+// recheck.go.
 //
 // Where everybody is mapped the kernel's checks would keep users from what they have just made. Such a mount is made
 // without them, and so has to go on mapping everybody until it ends.
@@ -90,11 +91,17 @@ func (f *fileSystem) judge(ctx *transport.Request, check func(*permit.Judge) err
 
 // permits is judge for the request that req gives.
 func (f *fileSystem) permits(ctx *transport.Request, req func() wire.Message) gofuse.Status {
+	if ctx.As.Uid == 0 && f.copies.AnyDoubted() {
+		return f.recheckRequest(ctx, req())
+	}
 	return f.judge(ctx, func(j *permit.Judge) error { return j.Check(req()) })
 }
 
 // permitsChange is permits for a change: a read-only rule is named first, as the kernel names a read-only mount.
 func (f *fileSystem) permitsChange(ctx *transport.Request, req func() wire.Message) gofuse.Status {
+	if ctx.As.Uid == 0 {
+		return f.recheckRequest(ctx, req())
+	}
 	return f.judge(ctx, func(j *permit.Judge) error { return cmp.Or(f.writableRule(), j.Check(req())) })
 }
 
@@ -107,6 +114,9 @@ func (f *fileSystem) writableRule() error {
 
 // permitsMake is judge for a new inode, which may lose sgid.
 func (f *fileSystem) permitsMake(ctx *transport.Request, m *wire.Make) gofuse.Status {
+	if ctx.As.Uid == 0 {
+		return f.recheckAccess(ctx, m.Parent, inode.MayWrite|inode.MayExec)
+	}
 	return f.judge(ctx, func(j *permit.Judge) error {
 		dir := j.Inode(m.Parent)
 		m.Mode = j.Created(dir, m.What, m.Mode)
@@ -119,6 +129,9 @@ const openToExecute = 0x20
 
 // permitsOpen is judge for an OPEN or OPENDIR.
 func (f *fileSystem) permitsOpen(ctx *transport.Request, in *gofuse.OpenIn) gofuse.Status {
+	if ctx.As.Uid == 0 {
+		return f.recheckAccess(ctx, f.nodes.Ino(in.NodeId), needToOpen(in.Flags))
+	}
 	return f.judge(ctx, func(j *permit.Judge) error {
 		if in.Flags&unix.O_TRUNC != 0 {
 			in.Mode |= gofuse.OPEN_KILL_SUIDGID
@@ -150,6 +163,9 @@ func (f *fileSystem) Access(cancel <-chan struct{}, in *gofuse.AccessIn) gofuse.
 
 // permitsSet is judge for a SETATTR. It takes suid and sgid away where the kernel does that for others than root.
 func (f *fileSystem) permitsSet(ctx *transport.Request, in *gofuse.SetAttrIn) gofuse.Status {
+	if ctx.As.Uid == 0 {
+		return f.recheckSet(ctx, in)
+	}
 	return f.judge(ctx, func(j *permit.Judge) error {
 		n := j.Inode(f.nodes.Ino(in.NodeId))
 		if !j.MayKeepSgid(n.Gid) {
@@ -167,6 +183,9 @@ func (f *fileSystem) permitsSet(ctx *transport.Request, in *gofuse.SetAttrIn) go
 
 // permitsXattr is judge for a SETXATTR. An access list may take sgid away.
 func (f *fileSystem) permitsXattr(ctx *transport.Request, in *gofuse.SetXAttrIn, name string) gofuse.Status {
+	if ctx.As.Uid == 0 {
+		return f.recheckRequest(ctx, &wire.SetXattr{Ino: f.nodes.Ino(in.NodeId), Name: name})
+	}
 	return f.judge(ctx, func(j *permit.Judge) error {
 		n := j.Inode(f.nodes.Ino(in.NodeId))
 		if name == inode.XattrAccess && !j.MayKeepSgid(n.Gid) {

@@ -35,6 +35,7 @@ func (f *fileSystem) permitsExec(ctx *transport.Request, ino inode.Ino, flags ui
 // shown is what the caller of a request sees of an inode. The kernel opens devices without asking, so where it honours
 // them those of snapshots have no permissions.
 func (f *fileSystem) shown(h *gofuse.InHeader, a *inode.Attr) *inode.Attr {
+	f.told(h, a)
 	if a = f.mapping.shown(h, a); !a.Ino.ReadOnly() || a.Kind != inode.CharDev && a.Kind != inode.BlockDev {
 		return a
 	}

@@ -33,7 +33,8 @@ type Inode struct {
 // concern.
 type Actor struct {
 	inode.Cred
-	Dropped Capabilities // what a process of user 0 lacks, as in a container; other users have none
+	Dropped Capabilities // what a process of user 0 lacks, as in a container
+	Granted Capabilities // what a process has whatever its user is
 
 	// Bound allows all that processes of a user other than root can reach in any number of steps: an owner may do
 	// everything, since he could change the mode. So a bound does not depend on the order in which the changes of a
@@ -64,7 +65,9 @@ func (a *Actor) Unborn() Inode {
 }
 
 // Capable says whether the actor has all these capabilities.
-func (a *Actor) Capable(caps Capabilities) bool { return a.Uid == 0 && a.Dropped&caps == 0 }
+func (a *Actor) Capable(caps Capabilities) bool {
+	return a.Uid == 0 && a.Dropped&caps == 0 || a.Granted != 0 && a.Granted&caps == caps
+}
 
 func (a *Actor) is(uid uint32) bool { return uid == a.Uid || a.Anybody && uid != 0 }
 
@@ -134,10 +137,10 @@ func (a *Actor) granted(n *inode.Attr, list inode.ACL, need uint32) bool {
 		return true
 	case a.Anybody: // the bits of the group are the mask of a list
 		return n.Mode>>3&need == need || n.Mode&need == need
-	case a.Uid != 0:
-		return n.May(&a.Cred, need, list)
 	case a.Capable(CapDACOverride), a.Capable(CapDACRead) && need&inode.MayWrite == 0:
 		return true
+	case a.Uid != 0:
+		return n.May(&a.Cred, need, list)
 	}
 	// User 0 is a user like all others now. Attr.May lets that number pass, so he is checked under one that is free.
 	const alias = inode.ACLNoID

@@ -22,7 +22,7 @@ func all() []aimed {
 	}
 	list = append(list, moveMutations...)
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
-		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations,
+		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
 		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations, lastMutations)
 }
 

@@ -42,7 +42,10 @@ func Start(on *lan.Host, log string, cmd *exec.Cmd) (*Process, error) {
 	if p.from, err = out.Seek(0, io.SeekEnd); err != nil {
 		return nil, err
 	}
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setpgid: true}
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = new(syscall.SysProcAttr)
+	}
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Setpgid = out, out, true
 	if on == nil {
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGTERM
 	}

@@ -63,6 +63,7 @@ type MountOptions struct {
 
 	Credential string // a file of AddCredential, in place of the cluster key
 	Program    string // of Varve, to serve the mount with a parent and a worker
+	OwnPIDs    bool   // without a Program: in a PID namespace, from which it sees no caller
 }
 
 // MountWith mounts.
@@ -85,6 +86,14 @@ func (c *Cluster) MountWith(t testing.TB, o MountOptions) *Mount {
 		m.keepReloading()
 	}
 	return m
+}
+
+// Namespaces is for servers.Cluster.Launch.
+func (r *mountRole) Namespaces() uintptr {
+	if r.OwnPIDs {
+		return unix.CLONE_NEWPID
+	}
+	return 0
 }
 
 // Start mounts again after Stop or Kill.

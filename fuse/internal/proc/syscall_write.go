@@ -25,8 +25,11 @@ func TruncatesInWrite(thread uint32) (writes, known bool) {
 	}
 	// A thread of io_uring or of the kernel, or a 32-bit program. Only an administrator can read its stack.
 	stack := readOf(thread, "stack")
-	writes = bytes.Contains(stack, []byte(" fuse_direct_IO"))
-	return writes, writes || bytes.Contains(stack, []byte(" fuse_setattr"))
+	if bytes.Contains(stack, []byte("fuse_setattr")) {
+		return false, true
+	}
+	writes = bytes.Contains(stack, []byte("fuse_direct_IO")) || bytes.Contains(stack, []byte("write_iter"))
+	return writes, writes
 }
 
 func readOf(thread uint32, name string) []byte {

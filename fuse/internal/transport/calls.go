@@ -63,6 +63,7 @@ type Request struct {
 	Flush           bool
 	opcode          uint32
 	As              auth.User       // whom the caller is mapped to; user 0: nobody who needs a check
+	Caller          gofuse.Owner    // as in the header
 	cancel          <-chan struct{} // go-fuse's; closed by an INTERRUPT; nil: it is not with go-fuse
 
 	verdict atomic.Int32 // given once: last, or the look that finds the program killed
@@ -83,7 +84,7 @@ const (
 
 // NewRequest makes the context of a request, within that of the mount.
 func (w *Calls) NewRequest(mount context.Context, cancel <-chan struct{}, h *gofuse.InHeader, as auth.User) *Request {
-	return &Request{Context: mount, calls: w, Unique: h.Unique, node: h.NodeId, opcode: h.Opcode, Thread: h.Pid, cancel: cancel, As: as}
+	return &Request{Context: mount, calls: w, Unique: h.Unique, node: h.NodeId, opcode: h.Opcode, Thread: h.Pid, cancel: cancel, As: as, Caller: h.Owner}
 }
 
 // Yield lets another goroutine read requests, if the one that answers this request has the right to.

@@ -62,6 +62,9 @@ func (c *Cluster) Launch(name string, r Role) *process.Process {
 	c.must(err)
 	cmd := exec.Command(self, string(text))
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%T", roleVariable, r))
+	if own, ok := r.(interface{ Namespaces() uintptr }); ok {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: own.Namespaces()}
+	}
 	p, err := process.Start(nil, filepath.Join(c.dir, name+".log"), cmd)
 	c.must(err)
 	if err := p.AwaitLog(readyLine); err != nil {

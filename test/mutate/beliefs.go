@@ -1,0 +1,19 @@
+package main
+
+func onMounts(pattern string) [][]string { return [][]string{{"./test/posix", "-run", pattern}} }
+
+// beliefMutations make stored bytes and rights depend on what a kernel believes.
+var beliefMutations = []aimed{
+	{mutation{"belief-rollback", "the rollback of a failed write truncates", "fuse/rollback.go",
+		"		return writes\n", "		return writes && false\n"}, onMounts("^TestFailedWriteCutsNothing$/visible")},
+	{mutation{"belief-rollback-hidden", "it does so for callers that /proc does not show", "fuse/rollback.go",
+		"return f.inCallOf(failed, in.NodeId) || ", "return "}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
+	{mutation{"belief-rights", "the kernel's old mode and owner grant access", "fuse/internal/rights/recheck.go",
+		"	if refusal == nil {", "	if true {"}, onMounts("^TestCurrentRights$")},
+	{mutation{"belief-append-torn", "another mount appends between the parts of an append", "internal/fileproto/recall.go",
+		"if !f.splits(&msg.Items[i]) {", "if true {"}, onMounts("^TestAppendsStayWhole$")},
+	{mutation{"belief-append-shuffled", "the parts of an asynchronous append race", "fuse/internal/transport/order.go",
+		"	if at < 0 {", "	if true {"}, onMounts("^TestAppendsStayWhole$")},
+	{mutation{"belief-append-flags", "RWF_APPEND writes at the kernel's size", "fuse/placement.go",
+		"return !appends, 0", "return appends, 0"}, onMounts("^TestAppendsByFlag$")},
+}

@@ -1,0 +1,156 @@
+package posix_test
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/calls"
+	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/wire"
+)
+
+// visibleAndHidden runs a test on mounts that find their callers in /proc, and on mounts that do not.
+func visibleAndHidden(t *testing.T, test func(t *testing.T, p pair, hidden bool)) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	for name, hidden := range map[string]bool{"visible": false, "hidden": true} {
+		mount := func() string { return filepath.Join(c.MountWith(t, rig.MountOptions{OwnPIDs: hidden}).Dir, name) }
+		p := pair{mount(), mount()}
+		must(t, os.Mkdir(p.a, 0o777))
+		must(t, os.Chmod(p.a, 0o777))
+		t.Run(name, func(t *testing.T) { test(t, p, hidden) })
+	}
+}
+
+// eachCall runs a test for the matching rows of the table of calls, each on an empty file of its own.
+func eachCall(t *testing.T, p pair, pattern string, test func(t *testing.T, r *calls.Row, a, b *calls.File)) {
+	rows, err := calls.Select(pattern, "")
+	if err != nil {
+		t.Log(err) // this kernel lacks them
+		return
+	}
+	rows.Where(func(r *calls.Row) bool {
+		return t.Run(r.Name, func(t *testing.T) {
+			a, b := p.at(strings.ReplaceAll(r.Name, "/", " "))
+			write(t, a, "")
+			one := rows.Where(func(other *calls.Row) bool { return other == r })
+			files := []*calls.File{one.File(a), one.File(b)}
+			for _, f := range files {
+				t.Cleanup(func() { must(t, f.Close()) })
+				must(t, f.OpenAll())
+			}
+			test(t, r, files[0], files[1])
+		})
+	})
+}
+
+// The kernel follows a failed direct write with a truncation to the size that it knows.
+func TestFailedWriteCutsNothing(t *testing.T) {
+	visibleAndHidden(t, func(t *testing.T, p pair, hidden bool) {
+		quota := wire.QuotaArgs{Of: wire.QuotaOfDir, Hard: map[string]*uint64{"length": new(uint64(calls.QuotaLength))}}
+		must(t, askMount(open(t, p.a, os.O_RDONLY), wire.Tool{What: wire.AskSetQuota}, quota, &wire.QuotaInfo{}))
+		pattern := "EDQUOT|EFAULT"
+		if hidden {
+			pattern = "EDQUOT"
+		}
+		eachCall(t, p, pattern, func(t *testing.T, r *calls.Row, a, b *calls.File) {
+			must(t, appendText(b.Path, "synced", os.O_SYNC))
+			_, err := a.Do(r, calls.Args{N: 4096})
+			must(t, err)
+			wantText(t, b.Path, "synced")
+		})
+
+		// A program's own truncation to that size counts, also right after a failed write.
+		a, b := p.at("cut")
+		fd := int(open(t, a, os.O_CREATE|os.O_WRONLY|unix.O_DIRECT).Fd())
+		for range 5 {
+			must(t, appendText(b, "synced", os.O_SYNC))
+			_, err := unix.Pwrite(fd, aligned(4096), 2*calls.QuotaLength)
+			wantErrno(t, "a write beyond the quota", err, unix.EDQUOT)
+			must(t, unix.Ftruncate(fd, 0))
+			wantText(t, b, "")
+		}
+	})
+}
+
+// numbered is a record whose sectors each name their writer and their place.
+func numbered(writer byte, size int) []byte {
+	record := make([]byte, size)
+	for i := 0; i+3 <= size; i += 512 {
+		record[i], record[i+1], record[i+2] = writer, byte(i>>9), byte(i>>17)
+	}
+	return record
+}
+
+// appendTogether has two mounts append so many records, the first of them in turn, and checks what is stored.
+func appendTogether(count, size int) func(t *testing.T, r *calls.Row, a, b *calls.File) {
+	return func(t *testing.T, r *calls.Row, a, b *calls.File) {
+		files, records := []*calls.File{a, b}, [][]byte{numbered(0, size), numbered(1, size)}
+		add := func(w, times int) {
+			for range times {
+				if _, err := files[w].Do(r, calls.Args{N: int64(size), Data: records[w]}); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+		add(0, 1)
+		add(1, 1)
+		add(0, 1)
+		var all sync.WaitGroup
+		all.Go(func() { add(0, count-2) })
+		all.Go(func() { add(1, count-1) })
+		all.Wait()
+		want(t, "size", stat(t, a.Path).Size, int64(2*count*size))
+		stored, got := open(t, a.Path, os.O_RDONLY|unix.O_DIRECT), aligned(size)
+		for i := range 2 * count {
+			_, err := stored.ReadAt(got, int64(i*size))
+			if must(t, err); !bytes.Equal(got, records[got[0]%2]) {
+				t.Fatalf("record %d is torn or shuffled", i)
+			}
+		}
+		must(t, os.Truncate(a.Path, 0))
+	}
+}
+
+// The kernel splits these appends into several requests. A hold ends after 8 MiB, which is inside the large ones.
+func TestAppendsStayWhole(t *testing.T) {
+	visibleAndHidden(t, func(t *testing.T, p pair, hidden bool) {
+		eachCall(t, p, "^append/(write/(F_SETFL=)?|aio/)O_APPEND$", appendTogether(6, 3<<20+512))
+		eachCall(t, p, "^append/(writev|aio|io_uring)-512/O_APPEND", appendTogether(12, 512*512))
+		if !hidden {
+			eachCall(t, p, "^append/RWF_APPEND-512/", appendTogether(12, 512*512))
+		}
+	})
+}
+
+// A WRITE lacks the flags of pwritev2(2).
+func TestAppendsByFlag(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	p := pair{c.Mount(t), c.Mount(t)}
+	eachCall(t, p, "^append/RWF_APPEND/", appendTogether(20, 4096))
+	eachCall(t, p, "RWF_NOAPPEND", func(t *testing.T, r *calls.Row, a, b *calls.File) {
+		old, head := strings.Repeat("o", 4096), strings.Repeat("h", 4096)
+		must(t, appendText(b.Path, old+old, 0)) // the other kernel would append at 0
+		_, err := a.Do(r, calls.Args{N: 4096, Data: []byte(head)})
+		must(t, err)
+		wantText(t, b.Path, head+old)
+	})
+	t.Run("AfterOverwrites", func(t *testing.T) {
+		a, b := p.at("mixed")
+		write(t, a, "head ")
+		f := open(t, a, os.O_WRONLY)
+		must(t, appendText(b, "b ", os.O_APPEND))
+		for range 50 {
+			_, err := f.WriteAt([]byte("HEAD"), 0)
+			must(t, err)
+		}
+		_, err := unix.Pwritev2(int(f.Fd()), [][]byte{[]byte("a")}, 0, unix.RWF_APPEND)
+		must(t, err)
+		wantText(t, b, "HEAD b a")
+	})
+}
