@@ -52,7 +52,7 @@ needs:
 
 # Pure packages, formats and simulations.
 QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
-           ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate \
+           ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate ./fuse/internal/isize \
            $(addsuffix /...,$(filter-out %/mirror %/moosefs,$(wildcard ./internal/*))) \
            $(addprefix ./internal/mirror/,stream extract pull) $(addprefix ./internal/moosefs/,metadata diff plan source verify)
 quick:

@@ -96,7 +96,9 @@ var rooms = map[string][]string{
 	"fuse/internal/options":   {"client", "fuse/internal/abi"},
 	"fuse/internal/notify":    {"fuse/internal/abi", "fuse/internal/timeout"},
 	"fuse/internal/state":     {"inode", "status", "wire", "internal/memtable", "fuse/internal/abi", "fuse/internal/notify", "fuse/internal/timeout"},
-	"fuse/internal/cache":     {"inode", "status", "client/caller", "internal/memtable", "fuse/internal/notify", "fuse/internal/state"},
+	"fuse/internal/cache":     {"inode", "status", "client/caller", "internal/memtable", "fuse/internal/notify", "fuse/internal/state", "fuse/internal/isize", "fuse/internal/proc", "fuse/internal/self"},
+	"fuse/internal/isize":     {},
+	"fuse/internal/self":      {"fuse/internal/abi", "fuse/internal/isize"},
 	"fuse/internal/metafs":    {"inode", "status", "wire", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/state"},
 	"fuse/internal/transport": {"buffer", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/proc", "fuse/internal/state", "fuse/internal/timeout"},
 
@@ -212,6 +214,7 @@ var pure = []string{
 	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/layout", "internal/chunkd/replica",
 	"internal/chunkd/recode", "internal/chunkd/changes",
 	"master/internal/suspects",
+	"fuse/internal/isize",
 	"internal/access",
 	"master/internal/keys",
 	"master/internal/listing",

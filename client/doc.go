@@ -8,6 +8,7 @@
 //	the client        api.go client.go session.go background.go waits.go ask.go memory.go metrics.go activity.go
 //	access control    credential.go keys.go exports.go rule.go extra.go throttle.go
 //	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
+//	                  resized.go
 //	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go cached.go shed.go
 //	names             names.go dir.go dircache.go statahead.go series.go make.go link.go remove.go rename.go trash.go
 //	                  snapdir.go namelock.go

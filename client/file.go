@@ -35,7 +35,7 @@ type File struct {
 	saved    savedFile
 
 	besideWriter bool // see BesideWriter
-
+	unseen       bool // its open has brought the first attributes; a kernel may have any older ones
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -50,8 +50,10 @@ func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*Fi
 		defer admitted.end()
 	}
 	n := c.table.get(ino)
+	unseen := n.unseen()
 	if flags&syscall.O_TRUNC == 0 {
 		if f := n.openBesideWriter(ctx, flags); f != nil {
+			f.unseen = unseen
 			return f, nil
 		}
 	}
@@ -65,6 +67,7 @@ func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*Fi
 		return nil, err
 	}
 	f := n.open(flags)
+	f.unseen = unseen
 	n.mu.Unlock()
 	if flags&syscall.O_TRUNC != 0 {
 		if err := n.truncateTo(ctx, &wire.SetAttr{Ino: ino, Valid: wire.SetSize}, nil); err != nil {

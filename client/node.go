@@ -50,6 +50,8 @@ type node struct {
 	paged bool   // for the revocations in work: the kernel may have pages
 	keep  bool   // the kernel's pages are as good as what is read now
 
+	resizes resizes
+
 	learned int64 // monotonic: when the master last said what attr is
 	read    int64 // the access time by a read here that the master may not know; 0: none
 

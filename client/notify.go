@@ -36,10 +36,13 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 			t.Entry(w.Ino, name)
 		}
 		n := nodeOf(w.Node)
+		contents, names := w.Stale()
 		n.mu.Lock()
 		paged, idle := n.paged, n.dir == nil && n.opens == 0
+		if contents {
+			n.sawSize(n.attr.Size, false)
+		}
 		n.mu.Unlock()
-		contents, names := w.Stale()
 		if names {
 			n.tellNames(t)
 		}
@@ -146,6 +149,9 @@ func (c *Client) forgetInKernel(n *node) {
 	if t == nil {
 		return
 	}
+	n.mu.Lock()
+	n.sawSize(n.attr.Size, false)
+	n.mu.Unlock()
 	n.tellNames(t)
 	t.Data(n.ino)
 }

@@ -87,6 +87,9 @@ func (r *Reading) Whole() bool {
 	return r.ends
 }
 
+// Len is what End returns, if Whole has said true.
+func (r *Reading) Len() int { return r.bytes }
+
 // Disk returns the read of a disk of this host which is all that is left to be done, or nil. Whoever asks
 // carries it out, and calls Took before End.
 func (r *Reading) Disk() *DiskRead {

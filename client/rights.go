@@ -26,8 +26,10 @@ func (n *node) seen(a *inode.Attr) Node {
 	}
 	n.learn(a)
 	if n.known && n.can(inode.R) {
+		n.sawSize(n.attr.Size, true)
 		return Node{Attr: n.attr, AttrTTL: n.c.ttl()}
 	}
+	n.sawSize(a.Size, false)
 	if n.proto.Ahead() {
 		return Node{Attr: n.proto.Shown(a)}
 	}

@@ -12,9 +12,6 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// generation is the same for all inodes: their numbers are never used again.
-const generation = 1
-
 // ttl bounds a TTL by what the Invalidator relies on.
 func ttl(d time.Duration) time.Duration { return min(max(d, 0), cache.MaxTTL) }
 
@@ -22,24 +19,18 @@ func ttl(d time.Duration) time.Duration { return min(max(d, 0), cache.MaxTTL) }
 // looked up again at once; the attributes keep their own TTL.
 func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *client.Node, cacheable bool) {
 	out.NodeId = f.nodes.Node(n.Attr.Ino)
-	out.Generation = generation
+	out.Generation = abi.Generation
 	if v, ok := f.nodes.ViewFor(h.NodeId, &n.Attr); ok { // an earlier mount may have given its number to another
 		out.NodeId, out.Generation = f.nodes.Views.Answered(v, n.Attr.Ino), uint64(v.Snap)
 	}
-	if waited, _ := f.uncover(h, &n.Attr, false); cacheable && !waited && !isStandIn(h) { // the name may have changed meanwhile
+	shown, made := f.shown(h, &n.Attr), h.Opcode != abi.OpLookup && h.Opcode != abi.OpReadDirPlus
+	if f.notify.PrepareEntry(shown, made) {
+		out.SetAttrTimeout(f.inodes.Get(n.Attr.Ino).Named(f.attrTTL(n)))
+	}
+	if cacheable && !isStandIn(h) {
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
-	out.SetAttrTimeout(f.inodes.Get(n.Attr.Ino).Named(f.attrTTL(n)))
-	abi.FillAttr(&out.Attr, f.shown(h, &n.Attr))
-}
-
-// uncover precedes an answer from which the kernel may take a larger size. forRead: the kernel wants only that.
-func (f *fileSystem) uncover(h *gofuse.InHeader, a *inode.Attr, forRead bool) (waited, dropped bool) {
-	dropped = f.notify.Uncover(f.inodes.Get(a.Ino), a, forRead, func() {
-		waited = true
-		f.calls.Yield(h.Unique)
-	})
-	return waited, dropped
+	abi.FillAttr(&out.Attr, shown)
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are

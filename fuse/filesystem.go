@@ -53,6 +53,7 @@ type fileSystem struct {
 
 	replaceable bool // another process can go on from Config.State
 
+	direct     bool        // all handles go around the page cache
 	mapsDirect bool        // the kernel maps files that go around its page cache; set by INIT
 	probing    atomic.Bool // see probeAbsent
 	removers   removers.Table

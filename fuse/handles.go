@@ -43,9 +43,6 @@ func (h *handle) writable() bool { return h.Flags&unix.O_ACCMODE != unix.O_RDONL
 // mappable says whether pages can be changed through a mapping.
 func (h *handle) mappable() bool { return h.Flags&unix.O_ACCMODE == unix.O_RDWR }
 
-// appendsAround says whether its appends go around the page cache.
-func (h *handle) appendsAround() bool { return h.Direct && h.writable() && h.Flags&unix.O_APPEND != 0 }
-
 // WritePages is cache.PageWriter's.
 func (h *handle) WritePages(ctx context.Context, data []byte, off int64) error {
 	select {
@@ -70,12 +67,7 @@ func (h *handle) Fail(err error) {
 func (f *fileSystem) newHandle(saved state.Handle) *handle {
 	h := &handle{Handle: saved, connected: f.gate.connected}
 	if !h.Dir {
-		if h.open = f.inodes.Open(h.Ino, !h.Direct); h.mappable() {
-			h.open.Mapped(1)
-		}
-		if h.appendsAround() {
-			h.open.Appenders(1)
-		}
+		h.open = f.inodes.Open(h.Ino)
 	}
 	return h
 }
@@ -92,13 +84,8 @@ func (f *fileSystem) closeHandle(h *handle) (err error) {
 	if f.open.remove(h); h.file != nil {
 		err = h.file.Close()
 	}
-	if h.mappable() {
-		h.open.Mapped(-1)
-	}
-	if h.appendsAround() {
-		h.open.Appenders(-1)
-	}
-	f.inodes.Close(h.open, !h.Direct)
+	h.open.Remove(&h.Handle)
+	f.inodes.Close(h.open)
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/fuse/internal/transport"
@@ -108,6 +109,16 @@ func (s *Server) probeAbsent() {
 		s.log.Info("this kernel does not forget that a name was absent: it caches no absent names", "linux", release())
 	})
 	timeout.Within(cache.Patience, n.Done) // the root's attributes may have to come from a master
+}
+
+// probeRaise tries notify.WithSize, which no kernel promises to obey, on the empty pollFile.
+func (s *Server) probeRaise(file self.File) {
+	err := notify.WithSize(^uint64(0), 1, func(b []byte) { _ = s.channel.Tell(b) })
+	if a, _ := file.Cached(); err != nil || a.Size != 1 {
+		s.fs.inodes.NoRaise.Store(true)
+		s.log.Warn("this kernel takes no size from a notification: files that other mounts append to are slower to follow",
+			"linux", release())
+	}
 }
 
 // isProbe says whether a name is looked up for probeAbsent.

@@ -19,6 +19,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/fusetest"
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/options"
 	"github.com/varvefs/varve/fuse/internal/proc"
@@ -88,7 +89,7 @@ func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, o
 
 func (f *tree) GetAttr(_ <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
 	f.n.Dirs.AwaitExpired(context.Background(), inode.Ino(in.NodeId), func() bool { return proc.OnlyLooks(in.Pid) })
-	q := f.n.Inodes.Question(inode.Ino(in.NodeId))
+	q := f.n.Inodes.Question(inode.Ino(in.NodeId), isize.Stat, &in.InHeader)
 	f.Enter(fmt.Sprintf("getattr %d", in.NodeId))
 	if !f.n.Dirs.Pending(inode.Ino(in.NodeId)) {
 		out.SetTimeout(q.Answer(time.Hour))
@@ -114,13 +115,13 @@ func (f *tree) Rename(_ <-chan struct{}, in *gofuse.RenameIn, name, newName stri
 
 func (f *tree) Open(_ <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE
-	f.n.Inodes.Open(inode.Ino(in.NodeId), true)
+	f.n.Inodes.Open(inode.Ino(in.NodeId))
 	return gofuse.OK
 }
 
 func (f *tree) Read(_ <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
 	o := f.n.Inodes.Get(inode.Ino(in.NodeId))
-	io := o.BeginRead(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(len(buf))}, func() {})
+	io := o.BeginRead(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(len(buf))}, gofuse.InHeader{}, func() {})
 	f.Enter("read")
 	buf = buf[:min(len(buf), max(0, int(f.size.Load())-int(in.Offset)))]
 	clear(buf)
@@ -143,7 +144,7 @@ func (f *tree) Writev(_ <-chan struct{}, in *gofuse.WriteIn, data [][]byte) (uin
 
 func (f *tree) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	if o := f.n.Inodes.Get(inode.Ino(in.NodeId)); o != nil {
-		f.n.Inodes.Close(o, true)
+		f.n.Inodes.Close(o)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
@@ -22,6 +23,9 @@ const (
 
 // GetAttr is stat(2) of an inode that the kernel knows.
 func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
+	if own := f.notify.OwnCall(in.Pid); own != nil && in.NodeId != gofuse.FUSE_ROOT_ID {
+		return f.answerOwn(cancel, own, &in.InHeader, out)
+	}
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
 	n, ttl, err := f.tellAttr(f.context(cancel, &in.InHeader), &in.InHeader, in.Flags()&gofuse.FUSE_GETATTR_FH != 0)
 	if err != nil {
@@ -32,20 +36,18 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	return gofuse.OK
 }
 
-// tellAttr gets attributes for an answer, and sees to it that the kernel takes their size. forRead: it wants only that.
+// tellAttr gets attributes for an answer, and sees to it that the kernel has them even if it discards that answer.
 func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRead bool) (client.Node, time.Duration, error) {
+	q := f.inodes.Question(f.nodes.Ino(h.NodeId), isize.Stat, h)
+	if forRead {
+		q.ForRead()
+	}
 	for {
-		q := f.inodes.Question(f.nodes.Ino(h.NodeId))
 		n, err := f.getAttr(ctx, h)
 		if err != nil {
 			return n, 0, err
 		}
-		raise := false // that makes the kernel discard the answer, which a check of permissions needs
-		if !state.InTrash(h.NodeId) {
-			_, discarded := f.uncover(h, &n.Attr, forRead)
-			raise = forRead || discarded
-		}
-		if !raise || f.notify.Raise(ctx, q, int64(n.Attr.Size), n.AttrTTL > 0) {
+		if state.InTrash(h.NodeId) || f.notify.Prepare(ctx, &q, f.shown(h, &n.Attr)) {
 			return n, q.Answer(f.attrTTL(&n)), nil
 		}
 	}
@@ -86,6 +88,9 @@ func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofu
 
 // SetAttr is chmod, chown, truncate, utimensat.
 func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
+	if own := f.notify.OwnCall(in.Pid); own != nil {
+		return f.answerOwn(cancel, own, &in.InHeader, out)
+	}
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
 	if f.rollsBack(in) {
@@ -94,33 +99,34 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	if code = f.permitsSet(ctx, in); code != gofuse.OK {
 		return code
 	}
+	kind := isize.SetAttr
 	switch {
 	case in.Valid&gofuse.FATTR_SIZE != 0: // ftruncate(2) sets the time, too, to now
 		f.client.Activity().Also(wire.CallTruncate)
 		f.inodes.Settled(ctx, ino)
+		if kind = isize.Truncate; in.Size > 0 {
+			f.raiseLocked(ctx, ino, &in.InHeader)
+		}
 	case in.Valid&(gofuse.FATTR_MTIME|gofuse.FATTR_MTIME_NOW) != 0:
 		f.writeMapped(ctx, ino)
 	}
-	if f.inodes.Get(ino).MayClearStores() {
-		q := f.inodes.Question(ino)
-		if n, err := f.client.GetAttr(ctx, ino); err == nil { // else the request fails, too
-			f.notify.RaiseOnly(ctx, q, int64(n.Attr.Size), n.AttrTTL > 0)
-		}
-	}
+	q := f.inodes.Question(ino, kind, &in.InHeader)
 	var n client.Node
 	err := f.change(ctx, in.NodeId, func() (err error) {
 		n, err = f.applySetAttr(ctx, ino, in)
 		return err
 	})
+	if err == nil {
+		n, err = f.prepare(ctx, &q, n)
+	}
 	if ctx.Killed() {
 		f.notify.Forget(ino)
 	}
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
-	o := f.inodes.Get(ino)
-	if o.Resized(int64(n.Attr.Size)); in.Valid&gofuse.FATTR_SIZE != 0 {
-		f.wroteBesideTrash(ctx, o)
+	if kind == isize.Truncate {
+		f.wroteBesideTrash(ctx, f.inodes.Get(ino))
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
 	// were invalidated while it was on its way. So it makes none valid.

@@ -22,6 +22,9 @@ const (
 
 // OpenDir begins to read a directory.
 func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) (code gofuse.Status) {
+	if f.notify.OwnCall(in.Pid) != nil { // it only names the mount
+		return gofuse.OK
+	}
 	defer f.meters.observe(opOpen, time.Now(), &code)
 	ino := f.nodes.Ino(in.NodeId)
 	ctx := f.context(cancel, &in.InHeader)

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 )
@@ -35,7 +36,6 @@ type reading struct {
 	bytes client.Reading
 	page  *cache.PageIO // nil: it goes around the page cache
 	fresh bool          // page.fetched has said so
-	owned bool          // a program gets the answer itself: it has O_DIRECT, perhaps by fcntl(2) on a handle that is not direct
 }
 
 // startRead begins a READ. If that is OK finishRead must follow.
@@ -47,9 +47,8 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 		return r, code
 	}
 	r.ctx = f.context(nil, &in.InHeader)
-	r.owned = in.ReadFlags&gofuse.READ_LOCKOWNER != 0
-	if !r.h.Direct || !r.owned { // without an owner it is for a page
-		r.page = r.h.open.BeginRead(cache.Span{Off: r.off, End: r.off + int64(len(buf))}, r.ctx.Waits)
+	if in.ReadFlags&gofuse.READ_LOCKOWNER == 0 { // else a program gets the answer itself
+		r.page = r.h.open.BeginRead(cache.Span{Off: r.off, End: r.off + int64(len(buf))}, in.InHeader, r.ctx.Waits)
 		if state.InTrash(in.NodeId) {
 			r.h.open.ReadInTrash()
 		}
@@ -86,7 +85,7 @@ func (r *reading) Arrived() bool {
 	if r.bytes.Arrived(); !r.bytes.Whole() {
 		return false
 	}
-	r.fresh = r.page != nil && r.page.Fetched()
+	r.fresh = r.page != nil && r.page.Fetched(r.bytes.Len())
 	return r.fresh || r.page == nil
 }
 
@@ -108,15 +107,12 @@ func (f *fileSystem) finishRead(r *reading, view *client.View) (n int, code gofu
 		return n, abi.StatusOf(err)
 	}
 	for err == nil && !r.fresh {
-		if n == 0 && r.off > 0 && !r.owned { // see cache/shortened.go
-			if r.page.Refuse() {
-				r.page.Arrived()
-				return 0, gofuse.EAGAIN
-			}
-			f.calls.AwaitBegun(r.ctx.Unique)
-			r.page.AwaitEarlier(r.ctx)
+		var ok bool
+		if r.fresh, ok = f.notify.PrepareRead(r.ctx, r.page, n); !ok {
+			r.page.Arrived()
+			return 0, gofuse.EINTR // the kernel asks again if it was reading ahead, and else the program does
 		}
-		if r.fresh = r.page.Fetched(); !r.fresh {
+		if !r.fresh {
 			if view != nil {
 				view.Release()
 			}
@@ -127,9 +123,6 @@ func (f *fileSystem) finishRead(r *reading, view *client.View) (n int, code gofu
 	if err != nil {
 		r.page.Arrived() // there are no bytes whose arrival could matter
 		return 0, abi.StatusOf(err)
-	}
-	if n < len(r.buf) {
-		r.h.open.Ends(r.off + int64(n))
 	}
 	f.carried(&r.head, n, 0)
 	f.replies.Await(r.ctx.Unique, r.page)
@@ -152,51 +145,11 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	if h == nil {
 		return 0, gofuse.EBADF
 	}
-	ctx, at := f.context(cancel, &in.InHeader), int64(0)
-	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
-	if mapped && f.notify.Postpone(f.ctx, h.open, h, data, int64(in.Offset)) {
-		f.dropCleared(h, int64(in.Offset)+int64(in.Size))
-		f.carried(&in.InHeader, 0, int(in.Size))
-		return in.Size, gofuse.OK
-	}
-	if !mapped && (h.Direct || in.Flags&(unix.O_APPEND|unix.O_DIRECT) != 0) {
-		h.open.Bypass(int64(in.Size))
-		defer h.open.Bypass(-int64(in.Size))
-	}
-	before, shared := h.file.KnownSize()
-	if h.Direct && !mapped {
-		h.open.Settled(ctx)
-		at, written, code = f.write(ctx, h, in, data)
-		f.followReads(ctx, h)
-		f.wroteAround(h, in, &at)
-		f.wrote(in.Unique, h, int64(in.Offset), int64(written))
+	ctx, mapped := f.context(cancel, &in.InHeader), in.WriteFlags&gofuse.WRITE_CACHE != 0
+	if mapped {
+		written, code = f.writeBack(ctx, h, in, data)
 	} else {
-		io := h.open.BeginWrite(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}, mapped)
-		h.open.Settled(ctx)
-		at, written, code = f.write(ctx, h, in, data)
-		refused := written < in.Size
-		if mapped && !refused {
-			f.dropCleared(h, io.End)
-		}
-		stale := io.CarriedOut()
-		switch {
-		case mapped && refused: // the kernel keeps the pages until it has the answer, and then takes them for clean
-			f.notify.Drop(h.open, io.Rounded(cache.PageSize))
-		case refused:
-			f.calls.Yield(in.Unique)
-			f.notify.DropRefused(io, data, written)
-		}
-		if !mapped {
-			f.followReads(ctx, h)
-			f.wroteThrough(h, in.Unique, io, &at, stale)
-			f.wrote(in.Unique, h, int64(in.Offset), int64(written)) // while it is known which page the kernel holds
-		}
-		io.Answered()
-	}
-	if !mapped && written > 0 && (h.Direct || in.Flags&unix.O_DIRECT != 0) {
-		if end := int64(in.Offset) + int64(written); in.Flags&unix.O_APPEND != 0 || !shared && end > before {
-			f.notify.RaiseForWrite(ctx, h.open, end)
-		}
+		written, code = f.writeThrough(ctx, h, in, data)
 	}
 	if in.WriteFlags&gofuse.WRITE_KILL_SUIDGID != 0 && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
 		if err := f.killSgid(ctx, h.Ino, &in.InHeader); err != nil {
@@ -211,42 +164,52 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	return written, code
 }
 
-// wroteAround drops pages after a write around the page cache: the kernel has
-// dropped them before the write, but a reader may have fetched them again
-// meanwhile. Even one that has failed, in its sync, may have changed the file.
-// appended is where an append went, else nil.
-func (f *fileSystem) wroteAround(h *handle, in *gofuse.WriteIn, appended *int64) {
-	if in.Size == 0 || !h.open.PageCached() {
-		return
+// writeThrough is for the bytes of a write(2). If they went through the page cache, the kernel may hold the lock of the
+// last page until it has the answer. Then no program can have read that page, and a drop takes it after the answer.
+func (f *fileSystem) writeThrough(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte) (uint32, gofuse.Status) {
+	all := cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}
+	bypass := isDirect(in)
+	h.open.BeginChange(in.Pid, bypass)
+	var io *cache.PageIO
+	if !bypass {
+		io = h.open.BeginWrite(all, false)
+		defer io.Answered()
 	}
-	s := cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}
-	if *appended != s.Off {
-		s = cache.Span{Off: min(s.Off, *appended), End: math.MaxInt64}
+	h.open.Settled(ctx)
+	at, written, code := f.write(ctx, h, in, data)
+	stale := !bypass && io.CarriedOut() // see cache/pages.go
+	if written < in.Size {
+		if ctx.Waits(); bypass { // one that has failed in its sync has changed the file
+			f.notify.Pages(h.open, cache.Span{Off: min(at, all.Off), End: math.MaxInt64})
+		} else {
+			f.notify.DropRefused(io, data, written)
+		}
 	}
-	f.calls.Yield(in.Unique)
-	f.notify.Pages(h.open, s)
+	f.endChange(ctx, h, isize.Change{Off: all.Off, End: all.Off + int64(written), At: at, Bypass: bypass || stale})
+	return written, code
 }
 
-// wroteThrough drops pages after a write through the page cache where it may
-// hold something else than the file:
-//
-// When a page of the write was dropped before the WRITE was carried out, and was
-// read again without its bytes (see cache/pages.go).
-//
-// When an append by a file whose O_APPEND was set after it was opened did not
-// go where the kernel believed the end of the file to be.
-//
-// The kernel may hold the lock of the last page until it has our answer. Then
-// nobody can have read it, and it is dropped behind the answer.
-func (f *fileSystem) wroteThrough(h *handle, request uint64, io *cache.PageIO, appended *int64, stale bool) {
-	s := io.Span
-	if appended != nil && *appended != s.Off {
-		s = cache.Span{Off: min(s.Off, *appended), End: math.MaxInt64}
-	} else if !stale {
-		return
+// endChange ends what cache.Inode.BeginChange has begun.
+func (f *fileSystem) endChange(ctx *transport.Request, h *handle, c isize.Change) {
+	c.Thread = ctx.Thread
+	c.Size, _ = h.file.KnownSize()
+	f.notify.EndChange(ctx, h.open, c)
+}
+
+// writeBack is for pages that were changed through a mapping.
+func (f *fileSystem) writeBack(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte) (written uint32, code gofuse.Status) {
+	io := h.open.BeginWrite(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}, true)
+	defer io.Answered()
+	if written = in.Size; !f.notify.Postpone(f.ctx, h.open, h, data, io.Off) {
+		h.open.Settled(ctx)
+		_, written, code = f.write(ctx, h, in, data)
 	}
-	f.calls.Yield(request)
-	f.notify.Pages(h.open, s)
+	if io.CarriedOut(); written < in.Size { // the kernel keeps the pages until it has the answer, and then takes them for clean
+		f.notify.Drop(h.open, io.Rounded(cache.PageSize))
+	}
+	size, _ := h.file.KnownSize()
+	f.notify.WroteBack(ctx, io, size)
+	return written, code
 }
 
 // Lseek answers SEEK_DATA and SEEK_HOLE; the kernel does the rest itself.
@@ -288,15 +251,10 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	if err := f.killIDs(ctx, to.Ino, &in.InHeader); err != nil {
 		return 0, abi.StatusOf(err)
 	}
-	most := int64(min(in.Len, copyMost))
-	to.open.Bypass(most)
-	defer to.open.Bypass(-most)
-	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), most)
-	f.followReads(ctx, to)
-	if n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
-		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
-	}
-	f.wrote(in.Unique, to, int64(in.OffOut), n)
+	off := int64(in.OffOut)
+	to.open.BeginChange(in.Pid, true) // the kernel drops its pages only after the answer, and a read may raise the size first
+	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, off, int64(min(in.Len, copyMost)))
+	f.endChange(ctx, to, isize.Change{Off: off, End: off + n, At: off, Bypass: true})
 	f.wroteBesideTrash(ctx, to.open)
 	if ctx.Killed() {
 		f.notify.Forget(to.Ino)
@@ -325,11 +283,15 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 	if err := f.killIDs(ctx, h.Ino, &in.InHeader); err != nil {
 		return abi.StatusOf(err)
 	}
+	extends := in.Mode&client.AllocKeepSize == 0
+	h.open.BeginChange(in.Pid, false)
 	code = abi.StatusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
-	if f.followReads(ctx, h); code == gofuse.OK && in.Mode&client.AllocKeepSize == 0 {
-		h.open.Extends(int64(in.Offset + in.Length))
+	var change isize.Change
+	if end := int64(in.Offset + in.Length); code == gofuse.OK && extends { // to the size it is a write of the last byte
+		change = isize.Change{Off: end - 1, End: end, At: end - 1}
+		f.raiseLocked(ctx, h.Ino, &in.InHeader)
 	}
-	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
+	f.endChange(ctx, h, change)
 	f.wroteBesideTrash(ctx, h.open)
 	if code != gofuse.OK && in.Mode&(client.AllocPunchHole|client.AllocZeroRange) != 0 {
 		f.calls.Yield(in.Unique) // some bytes may be zeros by now, but the kernel drops its pages only after a success
@@ -354,43 +316,6 @@ func (f *fileSystem) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) (code gof
 	ctx := f.context(cancel, &in.InHeader)
 	h.open.Settled(ctx)
 	return abi.StatusOf(h.file.Sync(ctx, in.FsyncFlags&fsyncData != 0))
-}
-
-// reached is for a request that may have made the file longer by a change at off, before it is answered.
-func (f *fileSystem) reached(request uint64, o *cache.Inode, off int64) {
-	if s, may := o.Cleared(off); may {
-		f.calls.Yield(request)
-		f.notify.Pages(o, s)
-	}
-}
-
-// dropCleared drops the page in which a write-back has ended before the file does: the kernel has cleared its rest.
-func (f *fileSystem) dropCleared(h *handle, end int64) {
-	if end%cache.PageSize == 0 {
-		return
-	}
-	if size, _ := h.file.KnownSize(); end < size {
-		f.notify.DropCleared(h.open, end)
-	}
-}
-
-// followReads keeps a change from overtaking the READ by which the kernel learns that the file has become shorter.
-func (f *fileSystem) followReads(ctx *transport.Request, h *handle) {
-	if size, _ := h.file.KnownSize(); h.open.MayBeShortened(size) && h.open.PageCached() {
-		f.calls.AwaitBegun(ctx.Unique)
-		h.open.AwaitShortReads(ctx, size)
-	}
-}
-
-// wrote follows a write or a copy of n bytes, before it is answered.
-func (f *fileSystem) wrote(request uint64, h *handle, off, n int64) {
-	if f.reached(request, h.open, off); n > 0 {
-		h.open.Extends(off + n)
-	}
-	if size, shared := h.file.KnownSize(); shared && h.open.MayBeLongerThan(size) {
-		f.calls.Yield(request)
-		f.notify.DropReadable(h.open)
-	}
 }
 
 // inPlace is the result of a READ whose bytes lie in the buffer that go-fuse gave:

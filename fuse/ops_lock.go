@@ -122,6 +122,9 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	if errors.Is(err, status.NoSpace) {
 		return gofuse.Status(unix.ENOLCK)
 	}
+	if err == nil && l.Type != wire.LockFree {
+		f.catchUp(ctx, h.Ino, &in.InHeader)
+	}
 	if err == nil && !l.Flock {
 		f.removers.Locked(in.Pid, h.Ino, l.Type == wire.LockWrite)
 	}

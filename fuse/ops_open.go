@@ -3,6 +3,7 @@ package fuse
 import (
 	"cmp"
 	"errors"
+	"math"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -40,15 +43,18 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		file, err = f.openFile(ctx, ino, in)
 		return err
 	})
-	// With mapall the kernel has not asked for attributes. The master is asked while the program can still be killed.
-	var raise func()
-	if err == nil && f.store.Mount.MapsAll && flags&unix.O_TRUNC == 0 && flags&unix.O_ACCMODE != unix.O_RDONLY {
-		defer f.inodes.Close(f.inodes.Open(ino, false), false)
-		raise = f.askSize(ctx, file)
+	var h *handle
+	switch {
+	case err != nil:
+	case file.WasRemoved() && opensByHandle(ctx, in.Pid):
+		_ = file.Close()
+		return errStale
+	default:
+		h = f.opened(ctx, file, &in.InHeader, flags, out)
 	}
 	if ctx.Killed() {
 		if err == nil {
-			file.Close()
+			_ = f.closeHandle(h)
 		}
 		if flags&unix.O_TRUNC != 0 {
 			f.notify.Forget(ino)
@@ -58,30 +64,10 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
-	if file.WasRemoved() && opensByHandle(ctx, in.Pid) {
-		_ = file.Close()
-		return errStale
-	}
-	f.opened(file, &in.InHeader, flags, out)
 	if flags&unix.O_TRUNC != 0 {
-		f.wroteBesideTrash(ctx, f.inodes.Get(ino))
-	} else if raise != nil {
-		raise()
+		f.wroteBesideTrash(ctx, h.open)
 	}
 	return gofuse.OK
-}
-
-// askSize finds out the size of a file, and returns what makes the kernel's no smaller.
-func (f *fileSystem) askSize(ctx *transport.Request, file *client.File) (raise func()) {
-	q := f.inodes.Question(file.Ino())
-	size, shared := file.KnownSize()
-	stable := !shared && !file.BesideWriter()
-	if shared { // it may be longer
-		if n, err := f.client.GetAttr(ctx, file.Ino()); err == nil {
-			size = int64(n.Attr.Size)
-		}
-	}
-	return func() { f.notify.RaiseOnly(ctx, q, size, stable) }
 }
 
 func (f *fileSystem) openFile(ctx *transport.Request, ino inode.Ino, in *gofuse.OpenIn) (*client.File, error) {
@@ -98,49 +84,54 @@ func (f *fileSystem) openFile(ctx *transport.Request, ino inode.Ino, in *gofuse.
 	return f.client.OpenFile(ctx, ino, in.Flags&^unix.O_TRUNC)
 }
 
+// lately is how long ago a change of size by another mount may be, for the kernel to have missed it in the check of
+// permissions that precedes an OPEN.
+const lately = time.Minute
+
 // opened puts an open file into the table and tells the kernel how to treat it.
 //
-// O_DIRECT and O_APPEND go around the page cache. For O_DIRECT this lets several
-// writers work in one file at once. For O_APPEND it is a must: the kernel
-// chooses the offset by the size it last saw, and when another mount has
-// appended meanwhile the true offset is another one; in the page cache our bytes
-// would then hide the other mount's. So does a file that is opened for reading while another mount writes it: its end
-// can then be read from that mount, which goes on writing. So does one that is opened for reading while this mount appends
-// to it (see cache.Inode.HasAppenders), and one that is opened in the trash.
-//
-// Before Linux 6.6 such a file cannot be mapped. There one that is open for reading is treated like a file whose flags
-// were set by fcntl(2): O_DIRECT is the kernel's business, and an append drops the pages that it has left wrong.
-func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32, out *gofuse.OpenOut) {
+// Before Linux 6.6 a handle that goes around the page cache allows no shared mapping. There one that is open for reading
+// does so only if the user has asked for it; otherwise O_DIRECT is the kernel's business.
+func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofuse.InHeader, flags uint32, out *gofuse.OpenOut) *handle {
 	file.OpenedBy(in.Pid)
-	mayGoAround := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY
-	inTrash := state.InTrash(in.NodeId)
-	written := file.BesideWriter() || f.inodes.Get(file.Ino()).HasAppenders()
-	follows := written && flags&unix.O_ACCMODE == unix.O_RDONLY || inTrash
-	h := f.newHandle(state.Handle{
-		Ino: file.Ino(), File: file.Key(), Request: in.Unique, Flags: flags,
-		Direct: mayGoAround && (flags&(unix.O_DIRECT|unix.O_APPEND) != 0 || follows),
-	})
+	h := f.newHandle(state.Handle{Ino: file.Ino(), File: file.Key(), Request: in.Unique, Flags: flags})
 	h.file = file
-	if size, shared := file.KnownSize(); !shared && !f.store.Mount.MapsAll { // the kernel has just checked permissions
-		h.open.Opened(size)
+	within := lately
+	if f.store.Mount.MapsAll { // there is no such check
+		within = math.MaxInt64
 	}
-	if flags&unix.O_TRUNC != 0 {
-		h.open.Resized(0)
-	} else if h.writable() && !file.KeepCache() && flags&unix.O_CREAT == 0 {
-		h.open.Outgrown()
+	a, grew, shrank := client.KnownAttr(file, within)
+	mayBypass, inTrash := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY, state.InTrash(in.NodeId)
+	h.Direct = f.direct || a.Extra&inode.NoDataCache != 0 || inTrash && mayBypass
+	first, keep := h.open.Add(&h.Handle, &cache.Opening{
+		Attr: f.shown(in, &a), Thread: in.Pid, Grew: grew, Shrank: shrank, BesideWriter: file.BesideWriter(),
+		Fresh: file.KeepCache(), MayBypass: mayBypass,
+	})
+	if h.Direct {
+		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
+		if flags&unix.O_DIRECT != 0 {
+			out.OpenFlags |= gofuse.FOPEN_PARALLEL_DIRECT_WRITES
+		}
 	}
 	switch {
-	case h.Direct && flags&unix.O_DIRECT != 0:
-		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_PARALLEL_DIRECT_WRITES
-	case h.Direct:
-		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
-	case file.KeepCache() && !inTrash:
-		out.OpenFlags = gofuse.FOPEN_KEEP_CACHE
-	}
-	if out.OpenFlags&gofuse.FOPEN_KEEP_CACHE == 0 && !inTrash {
+	case inTrash:
+	case keep:
+		out.OpenFlags |= gofuse.FOPEN_KEEP_CACHE
+	default:
 		f.inodes.Uncached(h.open)
 	}
+	switch unchecked := f.store.Mount.MapsAll && (grew || shrank); {
+	case flags&unix.O_TRUNC != 0:
+		h.open.Emptied(in.Pid)
+	case inTrash || in.Opcode != abi.OpOpen || !unchecked && !h.open.MayEndBefore(int64(a.Size)):
+	case first && !unchecked:
+		q := f.inodes.Question(h.Ino, isize.Locked, in)
+		_, _ = f.prepare(ctx, &q, client.Node{Attr: a}) // the program's next call meets an error, too
+	default:
+		f.catchUp(ctx, h.Ino, in)
+	}
 	out.Fh = f.open.add(h)
+	return h
 }
 
 // Create makes a file and opens it.
@@ -174,7 +165,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 	}
 	f.removers.Created(in.Pid, m.Parent, name, n.Attr.Ino, in.Flags&unix.O_EXCL != 0)
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, cacheable)
-	f.opened(file, &in.InHeader, in.Flags, &out.OpenOut)
+	f.opened(ctx, file, &in.InHeader, in.Flags, &out.OpenOut)
 	return gofuse.OK
 }
 
@@ -194,7 +185,7 @@ func (f *fileSystem) Tmpfile(cancel <-chan struct{}, in *gofuse.CreateIn, out *g
 		return gofuse.EINTR
 	}
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, false) // there is no name that could be cached
-	f.opened(file, &in.InHeader, in.Flags, &out.OpenOut)
+	f.opened(ctx, file, &in.InHeader, in.Flags, &out.OpenOut)
 	return gofuse.OK
 }
 

@@ -131,6 +131,9 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 			continue
 		}
 		h := f.newHandle(*saved)
+		if !h.Dir {
+			h.open.Inherit(saved)
+		}
 		h.tool.Keep(left.Tools[uint64(fh)])
 		h.placement.asks = asksPerEpoch
 		f.open.put(fh, h)

@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/options"
+	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/fuse/internal/transport"
@@ -142,6 +143,7 @@ func (s *Server) Connect(c *client.Client) {
 		s.refusePoll()
 		s.probeAbsent()
 	}
+	go s.fs.followSizes()
 	if c.Rule() != nil {
 		s.followRule(c)
 	}
@@ -162,6 +164,7 @@ func newServer(cfg Config, store *state.Store, dir string, fd int) (*Server, err
 		store: store, open: handles{saved: store.Handles}, aliases: store.LoadAliases(), nodes: state.Nodes{Views: store.LoadViews()},
 	}
 	fs.replaceable = cfg.State != nil
+	fs.direct = cfg.Options.DirectIO
 	if m := store.Mount; m.MapsAll {
 		fs.mapping.all = &auth.User{Uid: m.MapUid, Gid: m.MapGid}
 	}
@@ -247,6 +250,7 @@ func (s *Server) refusePoll() {
 		return
 	}
 	unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+	s.probeRaise(self.File(fd))
 	unix.Close(fd)
 }
 

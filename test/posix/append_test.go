@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -53,14 +52,13 @@ func testFinishedAppends(t *testing.T, p pair) {
 	followAppends(t, 40, []string{a, b}, []string{a, a, b, b})
 }
 
-// An append goes around the page cache, whose last page lacks it for a moment.
+// On one mount, with readers that were there first.
 func testFollowedAppends(t *testing.T, p pair) {
 	a, _ := p.at("log")
 	followAppends(t, 500, []string{a}, []string{a, a})
 }
 
-// A reader that is preempted while it holds the last page would take zeros for the appends of that time.
-func testOpenedBesideAppender(t *testing.T, p pair) {
+func needMappableDirect(t *testing.T) {
 	release, err := os.ReadFile("/proc/sys/kernel/osrelease")
 	must(t, err)
 	var major, minor int
@@ -68,50 +66,20 @@ func testOpenedBesideAppender(t *testing.T, p pair) {
 	if must(t, err); major < 6 || major == 6 && minor < 6 {
 		t.Skip("readers go around the page cache from Linux 6.6 on")
 	}
+}
+
+// A reader that is preempted while it holds the last page would take zeros for the appends of that time.
+func testOpenedBesideAppender(t *testing.T, p pair) {
+	needMappableDirect(t)
 	a, _ := p.at("log")
 	write(t, a, "")
-	_, err = open(t, a, os.O_WRONLY|os.O_APPEND).WriteString("a record\n")
+	_, err := open(t, a, os.O_WRONLY|os.O_APPEND).WriteString("a record\n")
 	must(t, err)
 	reader := open(t, a, os.O_RDONLY)
 	data, err := io.ReadAll(reader)
 	must(t, err)
 	want(t, "the log", string(data), "a record\n")
-	var pages unix.Cachestat_t
-	if err := unix.Cachestat(uint(reader.Fd()), &unix.CachestatRange{}, &pages, 0); err != nil {
-		t.Skipf("cachestat: %v", err)
-	}
-	want(t, "cached pages", pages.Cache, 0)
-}
-
-// A kernel that takes a larger size from the answer to a stat may clear later appends in the last page. So it must have
-// the size when a WRITE is answered. That shows between the WRITEs of one call.
-func testSizeAheadOfAppender(t *testing.T, p pair) {
-	a, _ := p.at("log")
-	write(t, a, "x")
-	reader := open(t, a, os.O_RDONLY)
-	_, err := io.ReadAll(reader)
-	must(t, err)
-	writer := open(t, a, os.O_WRONLY|os.O_APPEND)
-	record := slices.Repeat([][]byte{[]byte("x")}, 1024) // each part counts as a page of a request
-	var writing sync.WaitGroup
-	var over atomic.Bool
-	defer writing.Wait()
-	defer over.Store(true)
-	writing.Go(func() {
-		for !over.Load() && !t.Failed() {
-			if _, err := unix.Writev(int(writer.Fd()), record); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	for began := time.Now(); time.Since(began) < 30*time.Second; {
-		var st unix.Statx_t
-		must(t, unix.Statx(int(reader.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE, &st))
-		if int(st.Size)%len(record) != 1 {
-			return
-		}
-	}
-	t.Error("the kernel's size grows only when a call returns")
+	want(t, "cached pages", hasPage(t, reader), false)
 }
 
 // followAppends has each writer append so many records, while each reader looks at the end of the file.

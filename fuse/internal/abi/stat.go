@@ -113,3 +113,6 @@ func StatIno(a *inode.Attr) inode.Ino {
 	}
 	return a.Ino.In(inode.SnapID(a.Gen))
 }
+
+// Generation is the same for all inodes: their numbers are never used again.
+const Generation = 1

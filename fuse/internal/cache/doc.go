@@ -27,11 +27,10 @@
 //
 // A rename moves the kernel's entry with its TTL, so that the new name may have to be expired (rename.go).
 //
-// The kernel may discard the size that it has asked for, so the mount raises it before it answers (size.go). A notification
-// about an open inode is sent only when the kernel has something to forget (grants.go). That a file has become shorter
-// the kernel learns from READs, of which the right one has to be answered first (shortened.go). That it has become longer
-// the kernel may not know when it writes (lengthened.go).
+// The kernel keeps a size and a mode of its own for each file. Package isize says what to do about them; size.go,
+// refresh.go and readers.go do it. A notification about an open inode is sent only when the kernel has something to
+// forget (grants.go).
 //
-// Locks: size.raising, then inodeShard.mu, then Inode.mu, then those of package state. Only the first is held during a
+// Locks: Inode.raising, then inodeShard.mu, then Inode.mu, then those of package state. Only the first is held during a
 // notification.
 package cache

@@ -3,14 +3,15 @@ package cache
 import (
 	"time"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/inode"
 )
 
-// The kernel goes by a file's size when it reads, and asks for it when its attributes are not valid. Of the
-// answer it takes nothing if a notification about the inode has come since it asked: then the read
-// goes by the size of before, which may be larger than the file has been for long. So a notification about an open
-// inode is sent only if the kernel has something that it must forget, and attributes are granted to it only from
-// the second answer after one on: while mounts take turns at a file there is nothing to forget, but for pages.
+// A notification delays the mount that has revoked a capability, and makes the kernel discard the answers under way. So
+// one about an open inode is sent only if the kernel has something that it must forget, and attributes are granted to it
+// only from the second answer after one on: while mounts take turns at a file there is nothing to forget, but for pages.
 
 // grants is what the kernel may have of an open inode and believe. Guarded by Inode.mu. An inode
 // that is opened may have left all kinds of things there.
@@ -20,6 +21,7 @@ type grants struct {
 	pages   uint64 // the last READ or WRITE of the page cache; 0: it has no pages
 	notices uint64 // counts what would have the kernel forget attributes
 	asked   bool   // it has had an answer since the last one of those
+	recent  bool   // a program has asked for attributes since Unasked
 }
 
 // anything is for an inode of which nobody knows what the kernel has.
@@ -48,22 +50,38 @@ func (l *grants) forgotten(begun uint64, pages bool) {
 
 // Question is a request for the attributes of an inode.
 type Question struct {
+	Asker    *gofuse.InHeader
+	Unlocked bool // the asker surely does not hold the inode's lock
+
+	kind    isize.Kind
 	o       *Inode // nil: it is not open
 	notices uint64
-	doubts  uint64 // of Inode.size
-	ends    uint64 // likewise
-	likely  int64  // likewise
+	size    isize.Request
 }
 
 // Question notes that the attributes of an inode are about to be read for the kernel.
-func (t *Inodes) Question(ino inode.Ino) Question {
-	o := t.Get(ino)
-	if o == nil {
-		return Question{}
+func (t *Inodes) Question(ino inode.Ino, kind isize.Kind, asker *gofuse.InHeader) Question {
+	return t.Get(ino).question(kind, asker)
+}
+
+func (o *Inode) question(kind isize.Kind, asker *gofuse.InHeader) Question {
+	q := Question{Asker: asker, kind: kind, o: o}
+	if o != nil {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		q.notices, q.size = o.grants.notices, o.size.Ask(kind, asker.Pid)
+		o.grants.recent = o.grants.recent || asker.Unique != 0
 	}
+	return q
+}
+
+// Unasked says whether no program has asked for the attributes since the last call.
+func (o *Inode) Unasked() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return Question{o, o.grants.notices, o.size.doubts, o.size.ends, o.size.likely}
+	recent := o.grants.recent
+	o.grants.recent = false
+	return !recent
 }
 
 // Answer is how long the kernel may believe the attributes, which are good for ttl.
@@ -115,6 +133,7 @@ func (o *Inode) recallAttrs() (begun uint64, needed bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.grants.notice()
+	o.size.Disturb()
 	return o.grants.seq, o.grants.attrs != 0
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/memtable"
@@ -48,11 +49,11 @@ func (t *Inodes) release(o *Inode) {
 func (o *Inode) cached() state.Cached {
 	p, s := &o.pages, &o.saved
 	c := state.Cached{
-		Ino: o.ino, Doubted: p.last.doubted, Attrs: o.grants.attrs != 0, Pages: !s.empty, Used: p.used,
+		Ino: o.ino, Doubted: o.size.Disturbed(), Attrs: o.grants.attrs != 0, Pages: !s.empty, Used: p.used,
 		Dropping: s.drops > 0 || s.outdated,
 	}
-	if p.last.cached {
-		c.LastPage = p.last.end
+	if at := o.size.Suspect(); at != isize.Max {
+		c.LastPage = at/PageSize*PageSize + PageSize
 	}
 	return c
 }
@@ -97,7 +98,9 @@ func (o *Inode) load(key memtable.Key, r *state.Cached) {
 	} else {
 		o.grants.pages = 0
 	}
-	p.used, p.last = r.Used, lastPage{doubted: r.Doubted, end: r.LastPage, cached: r.LastPage != 0}
+	if p.used = r.Used; r.LastPage != 0 {
+		o.size.Inherit(r.LastPage - PageSize)
+	}
 }
 
 // Pause says that no requests are read until end is called. Meanwhile the kernel holds pages for requests of which
@@ -147,7 +150,6 @@ func (t *Inodes) all() (list []*Inode) {
 func (t *Inodes) Import() (lost []inode.Ino) {
 	for _, o := range t.all() {
 		o.saved.outdated = true
-		o.pages.mayLeave(WholeInode)
 	}
 	for key, r := range t.Store.Cached.All() {
 		if o := t.Get(r.Ino); o != nil {

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
@@ -14,7 +15,8 @@ const inodeShards = 32
 // Inodes holds what must be known of each inode that is open in this mount.
 // Shared by the request handlers and the Invalidator.
 type Inodes struct {
-	Store *state.Store // set before the first one is opened
+	Store   *state.Store // set before the first one is opened
+	NoRaise atomic.Bool  // see isize.State
 
 	shards [inodeShards]inodeShard
 }
@@ -33,13 +35,17 @@ type Inode struct {
 
 	trashPages atomic.Bool // see trash.go
 
-	mu       sync.Mutex
-	grants   grants
-	pages    pages
-	size     size
-	late     late
-	saved    savedInode
-	mappable int // handles through which pages can be changed in memory
+	raising sync.RWMutex // read-locked during an isize.Raise
+
+	mu      sync.Mutex
+	handles handles
+	threads threads
+	grants  grants
+	pages   pages
+	size    isize.State
+	refresh *OwnCall // that has not loaded its attributes yet
+	late    late
+	saved   savedInode
 
 	running notify.Notice // an invalidation of the whole inode that is in work; done is nil: none is
 	waiting notify.Notice // the next one, not begun; likewise
@@ -55,23 +61,19 @@ func newInodes() *Inodes {
 
 func (t *Inodes) shard(ino inode.Ino) *inodeShard { return &t.shards[uint64(ino)%inodeShards] }
 
-// Open adds a handle to ino.
-func (t *Inodes) Open(ino inode.Ino, cached bool) *Inode {
+// Open keeps ino in the table until Close.
+func (t *Inodes) Open(ino inode.Ino) *Inode {
 	s := t.shard(ino)
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	o := s.m[ino]
 	if o == nil {
 		o = &Inode{ino: ino, grants: anything(), Locks: state.LockOwners{Store: t.Store, Ino: ino}}
-		o.pages.readable, o.size.likely = []fill{{Span: WholeInode}}, unknownSize
+		o.pages.readable, o.size = []fill{{Span: WholeInode}}, isize.Unknown()
+		o.size.NoRaise = t.NoRaise.Load()
 		s.m[ino] = o
 	}
 	o.refs++
-	s.mu.Unlock()
-	if cached {
-		o.mu.Lock()
-		o.pages.cached++
-		o.mu.Unlock()
-	}
 	return o
 }
 
@@ -95,17 +97,12 @@ func (t *Inodes) hold(o *Inode) {
 	o.refs++
 }
 
-// Close takes a handle away.
-func (t *Inodes) Close(o *Inode, cached bool) {
-	if cached {
-		o.mu.Lock()
-		o.pages.cached--
-		o.mu.Unlock()
-	}
+// Close undoes Open.
+func (t *Inodes) Close(o *Inode) {
 	s := t.shard(o.ino)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o.refs--; o.refs == 0 {
+	if o.refs--; o.refs == 0 && s.m[o.ino] == o { // a stat can outlast the last handle, and hold o again
 		delete(s.m, o.ino)
 		t.release(o)
 	}

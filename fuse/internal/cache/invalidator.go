@@ -61,13 +61,17 @@ type Invalidator struct {
 	background atomic.Int32  // goroutines that finish the work of answered requests
 	pauses     atomic.Uint32 // counts beginnings and ends: see Pause
 
+	own ownCalls
+
 	mu    sync.Mutex
 	again map[inode.Ino]int // of which sendInode will tell once more
 }
 
 // NewInvalidator makes an Invalidator for one mount.
 func NewInvalidator() *Invalidator {
-	return &Invalidator{Dirs: newDirs(), Inodes: newInodes(), again: map[inode.Ino]int{}}
+	n := &Invalidator{Dirs: newDirs(), Inodes: newInodes(), again: map[inode.Ino]int{}}
+	n.own.byThread = map[uint32]*OwnCall{}
+	return n
 }
 
 // Attach brings n to life. tell sends a notification.
@@ -148,19 +152,15 @@ func (n *Invalidator) Data(ino inode.Ino) {
 	if n.ch.Load() == nil {
 		return
 	}
-	o := n.Inodes.Open(ino, false) // until its pages are gone, so that who opens it meanwhile knows of that
+	o := n.Inodes.Open(ino) // until its pages are gone, so that who opens it meanwhile knows of that
 	o.dropping(1)
-	o.doubtSize()
-	n.Inodes.keep(o)
 	answers := o.refetch()
+	n.Inodes.keep(o)
 	dropped := func() {
 		o.dropping(-1)
-		n.Inodes.Close(o, false)
+		n.Inodes.Close(o)
 	}
-	if n.DropTrashPages(o); o.stillEmpty() {
-		dropped()
-		return
-	}
+	n.DropTrashPages(o)
 	d := o.once(func(by *notify.Sender) { n.dropNow(by, o, WholeInode) })
 	n.await(o, WholeInode, answers, d)
 	d.Then(dropped)
@@ -199,8 +199,8 @@ func (n *Invalidator) Range(ino inode.Ino, s Span) {
 	if n.ch.Load() == nil {
 		return
 	}
-	o := n.Inodes.Open(ino, false)
-	defer n.Inodes.Close(o, false)
+	o := n.Inodes.Open(ino)
+	defer n.Inodes.Close(o)
 	n.pages(o, s)
 }
 
@@ -269,7 +269,7 @@ func (n *Invalidator) Drop(o *Inode, s Span) notify.Notice {
 	n.Inodes.hold(o)
 	o.dropping(1)
 	return notify.NewNotice(func(by *notify.Sender) {
-		defer n.Inodes.Close(o, false)
+		defer n.Inodes.Close(o)
 		defer o.dropping(-1)
 		n.dropNow(by, o, s)
 	})
@@ -279,7 +279,7 @@ func (n *Invalidator) Drop(o *Inode, s Span) notify.Notice {
 func (n *Invalidator) dropNow(by *notify.Sender, o *Inode, s Span) {
 	lent, attrs, pages := o.recallAll(s)
 	if pages {
-		begun := o.beginDrop()
+		begun := o.beginDrop(s)
 		n.sendInode(by, o.ino, s.Off, s.length())
 		o.endDrop(begun, s)
 	} else if attrs {
@@ -339,6 +339,9 @@ func (n *Invalidator) Forget(ino inode.Ino, names ...state.EntryName) {
 		for _, at := range names {
 			n.Entry(at.Dir, at.Name)
 			n.Attr(at.Dir)
+		}
+		if o := n.Inodes.Get(ino); o != nil {
+			o.withoutRaise(o.size.Forget)
 		}
 		if ino != 0 {
 			n.Data(ino)

@@ -118,13 +118,6 @@ func (o *Inode) Stored(ctx context.Context) {
 	o.Settled(ctx)
 }
 
-// Mapped counts handles through which pages can be changed in memory.
-func (o *Inode) Mapped(d int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.mappable += d
-}
-
 // Settled is Inode.Settled for an inode that may be open.
 func (t *Inodes) Settled(ctx context.Context, ino inode.Ino) {
 	if o := t.Get(ino); o != nil {
@@ -136,7 +129,7 @@ func (t *Inodes) Settled(ctx context.Context, ino inode.Ino) {
 func (o *Inode) MayBeMapped() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.mappable > 0
+	return o.size.Mappable > 0
 }
 
 // Unwritten says whether the kernel may have pages, and whether it has written some that the client does not have.

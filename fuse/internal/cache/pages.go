@@ -7,8 +7,12 @@ import (
 	"os"
 	"slices"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/state"
 )
 
 // The kernel copies the bytes of a write(2) into its page, unlocks the page and
@@ -58,7 +62,6 @@ func (s Span) Rounded(unit int64) Span {
 // pages is what must be known of the page cache of one open inode. Guarded by
 // Inode.mu.
 type pages struct {
-	cached int       // handles that go through the page cache
 	used   bool      // some READ or WRITE did: a file opened with O_DIRECT may be mapped
 	reads  []*PageIO // in work
 	writes []*PageIO
@@ -72,11 +75,6 @@ type pages struct {
 	fills   []fill // READs that were answered since then and may be in pages
 
 	readable []fill // READs and WRITEs that may have left whole pages: see unfilled.go
-	unfilled []fill // failed READs, WRITEs and raises whose pages may still be there
-	emptied  bool   // by DropReadable
-	last     lastPage
-
-	cleared notify.Notice // of the last DropCleared; zero: none
 }
 
 // fill is an answered READ.
@@ -93,6 +91,9 @@ type PageIO struct {
 	drops  uint64        // of a READ: pages.drops when its bytes were fetched
 	final  bool          // of a READ: its bytes are on their way to the kernel
 	done   chan struct{} // closed when a READ's answer has arrived, a WRITE was carried out
+
+	asker gofuse.InHeader // of a READ
+	size  isize.Request   // likewise
 }
 
 // awaitAll returns when some READs have arrived and WRITEs were carried out, or ctx ends.
@@ -110,16 +111,18 @@ func awaitAll(ctx context.Context, list []*PageIO) {
 func (o *Inode) PageCached() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.pages.cached > 0 || o.pages.used
+	return o.handles.cached > 0 || o.pages.used
 }
 
 // BeginRead notes a READ of the page cache, for which the kernel keeps its pages
 // locked. It returns when the WRITEs in the same bytes that are in work have
 // been carried out: the pages which they wrote to may have been dropped since,
 // and with older bytes the reader would not find what it has just written.
-func (o *Inode) BeginRead(s Span, waits func()) *PageIO {
-	io := &PageIO{Span: s, open: o, done: make(chan struct{})}
+func (o *Inode) BeginRead(s Span, asker gofuse.InHeader, waits func()) *PageIO {
+	io := &PageIO{Span: s, open: o, asker: asker, done: make(chan struct{})}
 	o.mu.Lock()
+	io.size = o.size.Ask(isize.Read, asker.Pid)
+	o.threads.reads(asker.Pid)
 	o.pages.used = true
 	o.grants.grant(&o.grants.pages)
 	o.pages.reads = append(o.pages.reads, io)
@@ -144,19 +147,42 @@ func (io *PageIO) Fetching() {
 	io.open.mu.Lock()
 	defer io.open.mu.Unlock()
 	io.drops = io.open.pages.drops
+	io.open.size.Reloading(&io.size)
 }
 
-// Fetched says whether the bytes can be answered. They can't when pages were
-// dropped since they were asked for: they may be older than what dropped them.
-func (io *PageIO) Fetched() bool {
+// Fetched says whether so many bytes can be answered at once. If not, Invalidator.PrepareRead must follow.
+func (io *PageIO) Fetched(bytes int) bool {
+	return io.nextStep(io.Off+int64(bytes), true) == isize.Answer
+}
+
+// outdated says whether pages were dropped since the bytes of a READ were asked for: they may be older than what
+// dropped them.
+func (io *PageIO) outdated() bool {
 	io.open.mu.Lock()
 	defer io.open.mu.Unlock()
-	if io.final = io.drops == io.open.pages.drops; io.final {
-		io.open.pages.last.filled(io.Span) // now: the program's next WRITE may come before arrived
-		io.open.pages.mayFill(io.Span.Rounded(PageSize))
-		io.open.savePages()
+	return io.drops != io.open.pages.drops
+}
+
+// nextStep returns that of a READ which has the bytes up to end. With peek, the caller takes none but Answer.
+func (io *PageIO) nextStep(end int64, peek bool) isize.Step {
+	o := io.open
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if io.drops != o.pages.drops {
+		return isize.Reload
 	}
-	return io.final
+	step, request := isize.Answer, io.size
+	if !state.InTrash(io.asker.NodeId) { // another inode to the kernel
+		step = o.size.Pages(&request, end, end < io.End)
+	}
+	if !peek {
+		io.size = request
+	}
+	if io.final = step == isize.Answer; io.final {
+		o.pages.mayFill(io.Rounded(PageSize))
+		o.savePages()
+	}
+	return step
 }
 
 // Arrived ends a READ: the kernel has its bytes.
@@ -165,9 +191,7 @@ func (io *PageIO) Arrived() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := &o.pages
-	if p.reads = without(p.reads, io); !io.final {
-		p.mayLeave(io.Span)
-	}
+	p.reads = without(p.reads, io)
 	if io.final && p.stirred() {
 		p.seq++
 		p.fills = remember(p.fills, fill{io.Span, p.seq})
@@ -198,9 +222,7 @@ func (o *Inode) BeginWrite(s Span, mapped bool) *PageIO {
 	o.pages.used = true
 	o.grants.grant(&o.grants.pages)
 	o.savePages()
-	if o.pages.mayFill(s.wholePages()); !mapped && o.pages.last.doubted {
-		o.pages.mayLeave(s)
-	}
+	o.pages.mayFill(s.wholePages())
 	o.pages.writes = append(o.pages.writes, io)
 	return io
 }
@@ -257,6 +279,7 @@ func (o *Inode) refetch() (answers []*PageIO) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.grants.notice()
+	o.size.Disturb()
 	o.pages.drops++
 	for _, r := range o.pages.reads {
 		if r.final {
@@ -266,11 +289,12 @@ func (o *Inode) refetch() (answers []*PageIO) {
 	return answers
 }
 
-// beginDrop notes that pages are dropped from now on.
-func (o *Inode) beginDrop() (begun uint64) {
+// beginDrop notes that the pages of s are dropped from now on.
+func (o *Inode) beginDrop(s Span) (begun uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := &o.pages
+	o.dropsLast(s)
 	p.pending++
 	p.seq++
 	return p.seq
@@ -282,13 +306,25 @@ func (o *Inode) endDrop(begun uint64, s Span) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := &o.pages
+	o.dropsLast(s)
 	p.pending--
 	p.seq++
 	p.dropped = p.seq
 	gone := func(f fill) bool { return f.seq < begun && s.Off <= f.Off && f.End <= s.End }
 	p.fills = slices.DeleteFunc(p.fills, gone)
-	p.unfilled = slices.DeleteFunc(p.unfilled, gone)
 	p.readable = slices.DeleteFunc(p.readable, gone)
+	for i, f := range p.readable {
+		if f.seq < begun && f.End <= s.End {
+			p.readable[i].End = min(f.End, s.Off)
+		}
+	}
+}
+
+// dropsLast notes it if a drop of s may take a page with room past the kernel's size. mu is held.
+func (o *Inode) dropsLast(s Span) {
+	if low, _ := o.size.Bounds(); s.End > low && o.pages.mayHave(Span{max(s.Off, low), s.End}) {
+		o.size.DroppedLast()
+	}
 }
 
 func without(list []*PageIO, io *PageIO) []*PageIO {

@@ -8,6 +8,10 @@ import (
 
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/fuse/internal/notify"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/fuse/internal/state"
 )
 
 func TestGaps(t *testing.T) {
@@ -15,7 +19,7 @@ func TestGaps(t *testing.T) {
 	if free, locked := o.gaps(WholeInode, 4096); len(locked) > 0 || !slices.Equal(free, []Span{WholeInode}) {
 		t.Errorf("an idle inode has %v, %v", free, locked)
 	}
-	r := o.BeginRead(Span{10000, 10010}, func() {})
+	r := o.BeginRead(Span{10000, 10010}, gofuse.InHeader{}, func() {})
 	w := o.BeginWrite(Span{100, 5000}, false) // only its last page can be locked
 	free, locked := o.gaps(WholeInode, 4096)
 	if want := []Span{{0, 4096}, {12288, math.MaxInt64}}; !slices.Equal(free, want) {
@@ -56,7 +60,7 @@ func TestCut(t *testing.T) {
 	const page, most = 4096, math.MaxInt64
 	f(WholeInode, page, false)
 	f(WholeInode, hugePage, false)
-	o.BeginRead(Span{5 * page, 7 * page}, func() {})
+	o.BeginRead(Span{5 * page, 7 * page}, gofuse.InHeader{}, func() {})
 	o.BeginWrite(Span{0, 5*page + 10}, false)
 	o.BeginWrite(Span{5000, 2*page + 1}, false)
 	f(WholeInode, page, true, Span{0, 2 * page}, Span{2 * page, 3 * page}, Span{3 * page, 5 * page}, Span{5 * page, 7 * page}, Span{7 * page, most})
@@ -74,10 +78,10 @@ func TestCut(t *testing.T) {
 func TestReadWaitsForTheWriteBefore(t *testing.T) {
 	o := &Inode{}
 	w := o.BeginWrite(Span{0, 100}, false)
-	other := o.BeginRead(Span{100, 200}, func() {}) // other bytes
+	other := o.BeginRead(Span{100, 200}, gofuse.InHeader{}, func() {}) // other bytes
 	other.Arrived()
 	began := make(chan *PageIO)
-	go func() { began <- o.BeginRead(Span{99, 200}, func() {}) }()
+	go func() { began <- o.BeginRead(Span{99, 200}, gofuse.InHeader{}, func() {}) }()
 	fusetest.Eventually(t, "the READ is noted", func() bool {
 		_, locked := o.gaps(WholeInode, 4096)
 		return len(locked) == 2
@@ -90,11 +94,11 @@ func TestReadWaitsForTheWriteBefore(t *testing.T) {
 	w.CarriedOut()
 	r := <-began
 	r.Fetching()
-	if o.refetch() != nil || r.Fetched() {
+	if o.refetch() != nil || r.Fetched(1<<30) {
 		t.Error("what was fetched before a drop is answered")
 	}
 	r.Fetching()
-	if !r.Fetched() || !slices.Equal(o.refetch(), []*PageIO{r}) {
+	if !r.Fetched(1<<30) || !slices.Equal(o.refetch(), []*PageIO{r}) {
 		t.Error("it is not on its way")
 	}
 }
@@ -105,16 +109,16 @@ type pageScript struct {
 	read *PageIO
 }
 
-func (s *pageScript) drop() { s.o.endDrop(s.o.beginDrop(), Span{0, math.MaxInt64}) }
+func (s *pageScript) drop() { s.o.endDrop(s.o.beginDrop(WholeInode), Span{0, math.MaxInt64}) }
 
 func (s *pageScript) fetch(at Span) {
-	s.read = s.o.BeginRead(at, func() {})
+	s.read = s.o.BeginRead(at, gofuse.InHeader{}, func() {})
 	s.read.Fetching()
 }
 
 func (s *pageScript) answer(at Span) {
 	s.fetch(at)
-	s.read.Fetched()
+	s.read.Fetched(1 << 30)
 	s.read.Arrived()
 }
 
@@ -139,13 +143,17 @@ func TestWhatAWriteMustDrop(t *testing.T) {
 		{"a READ of other pages", false, func(s *pageScript) { s.drop(); s.answer(there) }},
 		{"a READ before a drop", false, func(s *pageScript) { s.answer(here); s.drop() }},
 		{"a READ between drops", false, func(s *pageScript) { s.drop(); s.answer(here); s.drop() }},
-		{"a READ beside a drop", true, func(s *pageScript) { begun = s.o.beginDrop(); s.answer(here); s.o.endDrop(begun, Span{0, 1 << 20}) }},
+		{"a READ beside a drop", true, func(s *pageScript) {
+			begun = s.o.beginDrop(WholeInode)
+			s.answer(here)
+			s.o.endDrop(begun, Span{0, 1 << 20})
+		}},
 		{"a READ before a drop of other pages", true, func(s *pageScript) {
 			s.drop()
 			s.answer(here)
-			s.o.endDrop(s.o.beginDrop(), there)
+			s.o.endDrop(s.o.beginDrop(WholeInode), there)
 		}},
-		{"a READ whose answer is on its way", true, func(s *pageScript) { s.drop(); s.fetch(here); s.read.Fetched() }},
+		{"a READ whose answer is on its way", true, func(s *pageScript) { s.drop(); s.fetch(here); s.read.Fetched(1 << 30) }},
 		{"a READ that can fetch again", false, func(s *pageScript) { s.drop(); s.fetch(here) }},
 		{"a READ before the last WRITE", false, func(s *pageScript) { s.drop(); s.answer(here); s.wrote() }},
 		{"many READs", true, func(s *pageScript) {
@@ -162,7 +170,7 @@ func TestWhatAWriteMustDrop(t *testing.T) {
 		if stale := w.CarriedOut(); stale != c.stale {
 			t.Errorf("%s: stale %v", c.what, stale)
 		}
-		if s.read != nil && c.what == "a READ that can fetch again" && s.read.Fetched() {
+		if s.read != nil && c.what == "a READ that can fetch again" && s.read.Fetched(1<<30) {
 			t.Error("it does not fetch again")
 		}
 		if len(s.o.pages.fills) > fillsKept {
@@ -199,15 +207,17 @@ func TestOnceRunsAfterEachCall(t *testing.T) {
 
 func TestInodes(t *testing.T) {
 	tab := newInodes()
-	a := tab.Open(5, true)
-	if tab.Open(5, false) != a || tab.Get(5) != a || tab.Get(6) != nil || !a.PageCached() {
+	a := tab.Open(5)
+	a.Inherit(&state.Handle{})
+	if tab.Open(5) != a || tab.Get(5) != a || tab.Get(6) != nil || !a.PageCached() {
 		t.Fatal("inodes get mixed up")
 	}
-	tab.Close(a, true)
+	a.Remove(&state.Handle{})
+	tab.Close(a)
 	if a.PageCached() || tab.Get(5) != a {
 		t.Error("the direct handle is gone, too")
 	}
-	tab.Close(a, false)
+	tab.Close(a)
 	if tab.Get(5) != nil {
 		t.Error("a closed inode is remembered")
 	}

@@ -68,7 +68,7 @@ func (o *Inode) unrefused(pages piece) []piece {
 func (o *Inode) noteRefused(off int64, data [][]byte, written uint32) (forget func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.mappable == 0 {
+	if o.size.Mappable == 0 {
 		return func() {}
 	}
 	refused := &piece{off + int64(written), slices.Concat(data...)[written:]}

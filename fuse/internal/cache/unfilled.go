@@ -14,6 +14,11 @@ func (p *pages) mayFill(s Span) {
 	}
 }
 
+// mayHave says whether a page of s may be readable. mu is held.
+func (p *pages) mayHave(s Span) bool {
+	return slices.ContainsFunc(p.readable, func(f fill) bool { return f.overlaps(s) })
+}
+
 // wholePages are those inside s.
 func (s Span) wholePages() Span {
 	return Span{(s.Off + PageSize - 1) / PageSize * PageSize, s.End / PageSize * PageSize}
@@ -23,10 +28,7 @@ func (s Span) wholePages() Span {
 func (o *Inode) aroundUnfilled(s Span) (parts []Span, some bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	unfilled := slices.DeleteFunc(o.pages.held(), func(h Span) bool {
-		h = h.Rounded(PageSize)
-		return slices.ContainsFunc(o.pages.readable, func(f fill) bool { return f.overlaps(h) })
-	})
+	unfilled := slices.DeleteFunc(o.pages.held(), func(h Span) bool { return o.pages.mayHave(h.Rounded(PageSize)) })
 	parts, unfilled = s.around(unfilled, PageSize)
 	return parts, len(unfilled) > 0
 }

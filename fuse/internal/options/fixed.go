@@ -20,6 +20,7 @@ func (o *Options) HiddenChange(next *Options) string {
 	return cmp.Or(
 		changed("local_lock", o.LocalLocks(), next.LocalLocks()),
 		changed("noshortcircuit", o.NoShort, next.NoShort),
+		changed("direct_io", o.DirectIO, next.DirectIO),
 		changed("readahead_kb", o.ReadAheadKB, next.ReadAheadKB),
 		changed("max_background", o.MaxBackground, next.MaxBackground),
 		changed("spin_us", o.SpinUS, next.SpinUS),

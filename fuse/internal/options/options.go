@@ -28,6 +28,7 @@ type Options struct {
 	NoSymlinks bool   // do not follow symbolic links
 	FSName     string // first column of df and /etc/mtab; empty: chosen by Mount
 	Debug      bool   // log every request
+	DirectIO   bool   // reads and writes bypass the page cache
 	NoShort    bool   // read from chunkservers of this host over the network, too
 
 	ReadAheadKB   int // of the kernel, KiB
@@ -101,6 +102,9 @@ func (o *Options) Apply(words string) error {
 }
 
 func (o *Options) applyOne(word string) error {
+	if strings.EqualFold(word, "mfscachemode=DIRECT") { // its other values are hints
+		word = "direct_io"
+	}
 	name, value, hasValue := strings.Cut(word, "=")
 	k := findOption(name)
 	switch {

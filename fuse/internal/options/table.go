@@ -101,6 +101,7 @@ var effects = []option{
 	number("stop_delay", "SECONDS", "serve for so long after SIGTERM, for programs that are stopped at the same time", 0, 3600,
 		func(o *Options, n int) { o.StopDelay = time.Duration(n) * time.Second }),
 	text("fsname", "NAME", "first column of df", func(o *Options) *string { return &o.FSName }),
+	flag("direct_io", "reads and writes bypass the page cache; also as mfscachemode=DIRECT", func(o *Options) { o.DirectIO = true }),
 	flag("noshortcircuit", "read from chunkservers of this host through a connection, not from their disks", func(o *Options) { o.NoShort = true }),
 	{name: "local_lock", value: "KIND", help: "posix, flock or all: these locks hold on this mount only; none is the default", set: setLocalLock},
 	number("readahead_kb", "KIB", "read-ahead of the kernel", 0, 1<<20, func(o *Options, n int) { o.ReadAheadKB = n }),
@@ -131,7 +132,7 @@ var knownOptions = slices.Concat(effects,
 	hints("the mount settles it with the kernel", `default_permissions subtype fd rootmode user_id group_id blksize max_read max_write max_readahead
 		big_writes async_read sync_read auto_unmount hard_remove use_ino readdir_ino remember noforget intr nointr intr_signal
 		clone_fd max_threads max_idle_threads no_remote_lock no_remote_flock no_remote_posix_lock splice_* no_splice_*`),
-	hints("caches are always right: the masters recall what another mount changes", `kernel_cache auto_cache noauto_cache direct_io attr_timeout
+	hints("caches are always right: the masters recall what another mount changes", `kernel_cache auto_cache noauto_cache attr_timeout
 		ac_attr_timeout entry_timeout negative_timeout mfscachefiles mfscachemode mfsattrcacheto mfsxattrcacheto mfsentrycacheto
 		mfsdirentrycacheto mfsnegentrycacheto mfssymlinkcacheto mfsgroupscacheto mfsreaddirplusminto mfsstatfscachemode`),
 	hints("memory follows the settings mount.write-buffer, mount.read-ahead and mount.cache", `mfswritecachesize mfsreadaheadsize

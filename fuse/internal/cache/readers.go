@@ -1,0 +1,107 @@
+package cache
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/fuse/internal/proc"
+)
+
+// A reader takes its pages first and the size afterwards, and locks neither. If it loses the processor in between, while
+// the last page is dropped and the size grows, it copies the zeros past the old end. It does not sleep in between. So
+// before the size grows, the mount waits until each reader has slept or run, as RCU waits for a grace period.
+
+const (
+	// readersKept is how many threads are remembered for an inode.
+	readersKept = 16
+	// graceTime is processor time in which a reader surely gets from its pages to the size.
+	graceTime = 50 * time.Microsecond
+)
+
+// threads are those that have last used an inode. Guarded by Inode.mu.
+type threads struct {
+	readers []uint32 // have opened or read it through the page cache; the latest is last
+	writer  uint32   // has opened or changed it
+}
+
+func (t *threads) reads(thread uint32) {
+	switch i := slices.Index(t.readers, thread); {
+	case thread == 0: // of another namespace of processes
+		return
+	case i >= 0:
+		t.readers = slices.Delete(t.readers, i, i+1)
+	case len(t.readers) == readersKept:
+		t.readers = slices.Delete(t.readers, 0, 1)
+	}
+	t.readers = append(t.readers, thread)
+}
+
+// ForRead notes that the asker is about to read.
+func (q *Question) ForRead() {
+	if o := q.o; o != nil {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if o.handles.readers > 0 {
+			o.threads.reads(q.Asker.Pid)
+		}
+	}
+}
+
+// drain is isize.Drain for a request of the thread asker.
+func (o *Inode) drain(ctx context.Context, asker uint32) {
+	o.mu.Lock()
+	dropped := o.size.Undrained()
+	if dropped == 0 {
+		o.mu.Unlock()
+		return
+	}
+	readers := slices.DeleteFunc(slices.Clone(o.threads.readers), func(t uint32) bool { return t == asker })
+	o.mu.Unlock()
+	since := map[uint32]time.Duration{}
+	wentOn := func(thread uint32) bool {
+		if caller.Waits(ctx); !proc.Runnable(thread) {
+			return true
+		}
+		now, known := proc.RunTime(thread)
+		if since[thread] == 0 {
+			since[thread] = now
+		}
+		return !known || now-since[thread] >= graceTime
+	}
+	poll(ctx, nil, Patience, func() bool {
+		readers = slices.DeleteFunc(readers, wentOn)
+		return len(readers) == 0
+	})
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.pages.pending == 0 { // else a drop can take the page at any time
+		o.size.Drained(dropped)
+	}
+}
+
+// poll waits for something in the kernel that sends no signal: until holds is true or done is closed, and at most for
+// limit. It says whether that was in time.
+func poll(ctx context.Context, done <-chan struct{}, limit time.Duration, holds func() bool) bool {
+	const shortest, longest = 50 * time.Microsecond, 5 * time.Millisecond
+	for begin, pause := time.Now(), shortest; !holds(); pause = min(2*pause, longest) {
+		if time.Since(begin) > limit {
+			return false
+		}
+		if caller.Waits(ctx); done == nil && pause < time.Millisecond { // no timer is that short
+			_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(pause))), nil)
+			continue
+		}
+		select {
+		case <-done:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-time.After(pause):
+		}
+	}
+	return true
+}

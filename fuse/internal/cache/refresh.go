@@ -1,0 +1,220 @@
+package cache
+
+import (
+	"context"
+	"math"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/isize"
+	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/self"
+)
+
+// OwnCall is a system call of the mount on one of its open files: an isize.Refresh or isize.Revalidate. It has a thread
+// of its own, by which the handlers know its requests. They answer with the current attributes, and change nothing.
+type OwnCall struct {
+	Asker gofuse.InHeader // whose view of the owner the kernel is to get
+
+	kind     isize.Kind
+	o        *Inode
+	thread   atomic.Uint32
+	sealed   atomic.Bool // it has the inode's lock, or needs none
+	answered atomic.Pointer[isize.Request]
+	file     *self.File // nil: not open. Guarded by Inode.mu
+	done     chan struct{}
+	err      error // set before done is closed
+}
+
+// ownCalls are those under way, by thread.
+type ownCalls struct {
+	mu       sync.RWMutex
+	byThread map[uint32]*OwnCall
+	warned   sync.Once
+}
+
+// OwnCall returns the call that a thread makes, or nil if that is a program's.
+func (n *Invalidator) OwnCall(thread uint32) *OwnCall {
+	n.own.mu.RLock()
+	defer n.own.mu.RUnlock()
+	return n.own.byThread[thread]
+}
+
+func (t *ownCalls) set(thread uint32, c *OwnCall) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byThread[thread] = c; c == nil {
+		delete(t.byThread, thread)
+	}
+}
+
+// Question is Inodes.Question for its request.
+func (c *OwnCall) Question(asker *gofuse.InHeader) Question {
+	c.seal()
+	return c.o.question(c.kind, asker)
+}
+
+// seal notes that later requests need another call.
+func (c *OwnCall) seal() {
+	c.sealed.Store(true)
+	c.o.mu.Lock()
+	defer c.o.mu.Unlock()
+	if c.o.refresh == c {
+		c.o.refresh = nil
+	}
+}
+
+// Answered notes that Prepare has succeeded.
+func (c *OwnCall) Answered(q *Question) { c.answered.Store(&q.size) }
+
+// startCall begins a call, or joins a Refresh that has not loaded anything yet.
+func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeader) *OwnCall {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if kind == isize.SetAttr && o.refresh != nil {
+		return o.refresh
+	}
+	c := &OwnCall{kind: kind, Asker: *asker, o: o, done: make(chan struct{})}
+	if kind == isize.SetAttr {
+		o.refresh = c
+	}
+	threads := append([]uint32{asker.Pid, o.threads.writer}, o.threads.readers...)
+	n.background.Add(1)
+	go func() {
+		defer n.background.Add(-1)
+		c.err = n.call(c, threads)
+		c.seal()
+		close(c.done)
+	}()
+	return c
+}
+
+func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	o, store, thread := c.o, n.Inodes.Store, uint32(unix.Gettid())
+	n.own.set(thread, c)
+	defer n.own.set(thread, nil)
+	file, err := self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.Open(n.nodes.Node(o.ino), threads)
+	if err != nil {
+		n.own.warned.Do(func() {
+			n.log.Info("cannot open a file of this mount, to correct its size in the kernel", "inode", o.ino, "err", err)
+		})
+		return err
+	}
+	defer file.Close()
+	o.withoutRaise(func() { c.file = &file })
+	defer o.withoutRaise(func() { c.file = nil })
+	if c.thread.Store(thread); c.kind == isize.Revalidation {
+		return n.revalidate(c, file)
+	}
+	err = file.SetAttr()
+	o.withoutRaise(func() { o.size.Returned(thread) })
+	return err
+}
+
+func (n *Invalidator) revalidate(c *OwnCall, file self.File) error {
+	o := c.o
+	err := file.GetAttr()
+	if c.measure(); c.answered.Load() != nil {
+		if o.sizeNow().Clearing() {
+			n.dropCached(context.Background(), o, WholeInode)
+		}
+		o.withoutRaise(func() { o.size.Revalidated(c.answered.Load()) })
+	}
+	return err
+}
+
+// measure reads what the kernel has, while the call lasts. It returns the size, or isize.Max.
+func (c *OwnCall) measure() (size int64) {
+	size = isize.Max
+	c.o.withoutRaise(func() {
+		if c.file == nil {
+			return
+		}
+		if a, err := c.file.Cached(); err == nil {
+			size = a.Size
+			c.o.size.Measured(a)
+		}
+	})
+	return size
+}
+
+func (c *OwnCall) over() bool {
+	select {
+	case <-c.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// busy says whether it is neither over, nor waits for the lock of the inode or of a page.
+func (c *OwnCall) busy() bool {
+	thread := c.thread.Load()
+	return !c.over() && (thread == 0 || !proc.Blocked(thread))
+}
+
+// blocked says whether it waits for the inode's lock.
+func (c *OwnCall) blocked() bool { return !c.sealed.Load() && !c.busy() && !c.sealed.Load() }
+
+// refreshFor is isize.Refresh for attributes. It gives up if the asker itself may hold the inode's lock, as for SEEK_END.
+func (n *Invalidator) refreshFor(ctx context.Context, q *Question) bool {
+	c := n.startCall(q.o, isize.SetAttr, q.Asker)
+	unlocked := sync.OnceValue(func() bool { return q.Unlocked || proc.HoldsNoFileLock(q.Asker.Pid) })
+	poll(ctx, c.done, Patience, func() bool { return c.blocked() && !q.o.sizeNow().Changing() && !unlocked() })
+	return c.over() && c.err == nil
+}
+
+// raiseForRead is isize.Refresh for a READ. The holder of the inode's lock may be waiting for its pages, and so may the
+// call, once it has set the size.
+func (n *Invalidator) raiseForRead(ctx context.Context, io *PageIO, end int64) {
+	c := n.startCall(io.open, isize.SetAttr, &io.asker)
+	poll(ctx, c.done, Patience, func() bool {
+		s := io.open.sizeNow()
+		low, _ := s.Bounds()
+		return low >= end || s.Clearing() || c.answered.Load() != nil || c.blocked()
+	})
+}
+
+// lockPatience is how long a READ waits for the inode's lock, whose holder may be waiting for the READ.
+const lockPatience = 5 * time.Millisecond
+
+// lower is isize.Lower. It fails if a write that extends the file waits for a page of the READ: until that write is over,
+// the kernel takes no size.
+func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
+	o, size, progress := io.open, int64(isize.Max), time.Now()
+	refresh := n.startCall(o, isize.SetAttr, &io.asker)
+	last := refresh
+	lowered := func() bool { return o.sizeNow().Lowered(&io.size, end) || io.outdated() }
+	unreachable := func() bool { return last != refresh && last.over() && last.err != nil }
+	var done bool
+	poll(ctx, nil, math.MaxInt64, func() bool {
+		size = min(refresh.measure(), last.measure())
+		if done = lowered(); done || unreachable() {
+			return true
+		}
+		if o.sizeNow().Changing() || refresh.busy() {
+			progress = time.Now()
+		}
+		if (refresh.over() || time.Since(progress) > lockPatience) && !last.busy() {
+			if last != refresh && time.Since(progress) > nearPatience {
+				return true
+			}
+			last = n.startCall(o, isize.Revalidation, &io.asker)
+		}
+		return false
+	})
+	if done {
+		return true
+	}
+	if io.size.Ready(); unreachable() { // what is left is the short READ, if none from past the end is answered before it
+		return end > io.Off || io.End-io.Off <= PageSize
+	}
+	return size <= end
+}

@@ -1,0 +1,46 @@
+package proc
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// stateOf returns the letter of a thread's state, or 0 if it cannot be seen.
+func stateOf(thread uint32) byte {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+	if _, state, found := bytes.Cut(status, []byte("\nState:\t")); found && len(state) > 0 {
+		return state[0]
+	}
+	return 0
+}
+
+// Runnable says whether a thread runs, or waits for a processor.
+func Runnable(thread uint32) bool { return stateOf(thread) == 'R' }
+
+// Blocked says whether a thread waits for a lock of the kernel, as far as its state tells.
+func Blocked(thread uint32) bool { return stateOf(thread) == 'D' }
+
+// RunTime is how long a thread has run. The kernel updates it at each tick and switch.
+func RunTime(thread uint32) (d time.Duration, known bool) {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/schedstat", thread))
+	_, err := fmt.Sscan(string(line), &d)
+	return d, err == nil && d > 0
+}
+
+// unlockedCalls are, with lookingCalls, those that ask for the attributes of a file while they do not hold its lock.
+var unlockedCalls = []int64{
+	unix.SYS_READ, unix.SYS_PREAD64, unix.SYS_READV, unix.SYS_PREADV, unix.SYS_PREADV2,
+	unix.SYS_OPENAT, unix.SYS_OPENAT2, legacyOpen, unix.SYS_FLOCK, unix.SYS_FCNTL,
+}
+
+// HoldsNoFileLock says whether a thread that waits for a file's attributes surely does not hold the lock of that inode.
+func HoldsNoFileLock(thread uint32) bool {
+	line := SyscallOf(thread)
+	nr, _, ok := ParseCall(line)
+	return looks(line) || ok && slices.Contains(unlockedCalls, nr)
+}

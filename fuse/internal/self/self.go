@@ -1,0 +1,105 @@
+// Package self lets a mount make system calls on its own files. That is the only way to read the size which the kernel
+// keeps, and to make it take a smaller one. Package cache calls it. It has no state.
+package self
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/isize"
+)
+
+// Mount is a mount as the kernel names it.
+type Mount struct {
+	Dir        string
+	Connection uint32 // the minor number of its device
+}
+
+// File is a descriptor with O_PATH.
+type File int
+
+var errCovered = errors.New("the mount is no longer at its mount point")
+
+// Open finds a node that programs have open: by its file handle, which needs CAP_DAC_READ_SEARCH, or else among the
+// descriptors of these threads.
+func (m Mount) Open(node uint64, threads []uint32) (File, error) {
+	f, err := m.byHandle(node)
+	if err == nil {
+		return f, nil
+	}
+	for _, thread := range threads {
+		if f, ok := m.ofThread(node, thread); ok {
+			return f, nil
+		}
+	}
+	return 0, err
+}
+
+func (m Mount) byHandle(node uint64) (File, error) {
+	const handleType = 0x81 // FILEID_INO64_GEN
+	root, err := unix.Open(m.Dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer File(root).Close()
+	if st, err := File(root).stat(unix.AT_STATX_DONT_SYNC); err != nil || !m.has(&st) {
+		return 0, errCovered
+	}
+	var handle []byte
+	for _, word := range []uint32{uint32(node >> 32), uint32(node), abi.Generation} {
+		handle = binary.NativeEndian.AppendUint32(handle, word)
+	}
+	fd, err := unix.OpenByHandleAt(root, unix.NewFileHandle(handleType, handle), unix.O_PATH|unix.O_CLOEXEC)
+	return File(fd), err
+}
+
+func (m Mount) ofThread(node uint64, thread uint32) (File, bool) {
+	dir := fmt.Sprintf("/proc/%d/fd/", thread)
+	entries, _ := os.ReadDir(dir) // it may have ended
+	for _, e := range entries {
+		fd, err := unix.Open(dir+e.Name(), unix.O_PATH|unix.O_CLOEXEC, 0)
+		if err != nil {
+			continue
+		}
+		var st unix.Statx_t // no attribute that any file system has to ask its server for
+		err = unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
+		if err == nil && m.has(&st) && st.Ino == node {
+			return File(fd), true
+		}
+		File(fd).Close()
+	}
+	return 0, false
+}
+
+func (m Mount) has(st *unix.Statx_t) bool { return st.Dev_major == 0 && st.Dev_minor == m.Connection }
+
+func (f File) stat(how int) (st unix.Statx_t, err error) {
+	err = unix.Statx(int(f), "", unix.AT_EMPTY_PATH|how, unix.STATX_BASIC_STATS, &st)
+	return st, err
+}
+
+// Cached returns what the kernel has. It makes no request, and takes no lock.
+func (f File) Cached() (isize.Attr, error) {
+	st, err := f.stat(unix.AT_STATX_DONT_SYNC)
+	return isize.Attr{Size: int64(st.Size), Access: isize.Access{Mode: uint32(st.Mode) & 0o7777, UID: st.Uid, GID: st.Gid}}, err
+}
+
+// GetAttr makes the kernel send a GETATTR.
+func (f File) GetAttr() error {
+	_, err := f.stat(unix.AT_STATX_FORCE_SYNC)
+	return err
+}
+
+// SetAttr makes the kernel send a SETATTR. It names the access time, which does no harm if a successor carries it out.
+func (f File) SetAttr() error {
+	times := []unix.Timespec{{Nsec: unix.UTIME_NOW}, {Nsec: unix.UTIME_OMIT}}
+	return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", f), times, 0)
+}
+
+// Close closes it.
+func (f File) Close() { _ = unix.Close(int(f)) }
