@@ -33,6 +33,22 @@ func (c *Client) queue(n *node) {
 	c.taskMu.Unlock()
 }
 
+// busy returns the nodes with something to do in the background, pinned.
+func (c *Client) busy() (nodes []*node) {
+	c.taskMu.Lock()
+	defer c.taskMu.Unlock()
+	for n := range c.tasks { // which are pinned as long as they are there
+		nodes = append(nodes, n.pin())
+	}
+	return nodes
+}
+
+func (c *Client) hasTasks() bool {
+	c.taskMu.Lock()
+	defer c.taskMu.Unlock()
+	return len(c.tasks) > 0
+}
+
 // rest lets the sweeps pass a node by for a moment, unless it changes. mu of the
 // node is held.
 func (c *Client) rest(n *node) {

@@ -68,6 +68,7 @@ type Client struct {
 	locks     atomic.Uint64 // last token of a waiting lock
 	early     *early
 	small     smallFiles
+	losses    mountLosses
 	links     linkCredit
 	space     space
 	accounts  *accounts
@@ -196,6 +197,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	c.spawn(c.tellAtimes)
 	c.spawn(c.tellSizes)
 	c.spawn(c.early.send)
+	c.spawn(c.early.syncDeferred)
 	c.spawn(c.early.giveBackIdle)
 	c.spawn(c.giveBackCached)
 	return c, nil

@@ -13,7 +13,7 @@ const deliverPatience = 2 * time.Second
 // Deliver has done at once what is otherwise done within about a second of the close of a file:
 // it returns when all that programs have written and closed is on the disks of its
 // copies, and logged by the master, as are the names; or when nothing gets on. What
-// is open and being written goes on as usual.
+// is open and being written goes on as usual. It promises nothing: SyncAll does.
 func (c *Client) Deliver(ctx context.Context) {
 	names, stop := context.WithTimeout(ctx, deliverPatience)
 	err := c.early.drain(names)
@@ -82,12 +82,8 @@ func (c *Client) deliver(ctx context.Context, leases bool, left []*node) {
 }
 
 // undelivered returns the files that deliver is about, pinned.
-func (c *Client) undelivered(leases bool) (list []*node) {
-	c.taskMu.Lock()
-	for n := range c.tasks { // which are pinned as long as they are there
-		list = append(list, n.pin())
-	}
-	c.taskMu.Unlock()
+func (c *Client) undelivered(leases bool) []*node {
+	list := c.busy()
 	rest := list[:0]
 	for _, n := range list {
 		if n.hasten(leases) {

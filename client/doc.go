@@ -16,8 +16,8 @@
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
-//	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go splitwrite.go, epoch.go health.go
-//	fsync and close   syncorders.go deliver.go receive.go
+//	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go splitwrite.go epoch.go health.go
+//	fsync and close   syncorders.go syncmany.go mountloss.go publish.go deliver.go receive.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go
 //
 // # What is kept here, and by what right
@@ -65,8 +65,8 @@
 //
 // # Locks
 //
-// Order: cachePager.mu and Client.shedding; names (namelock.go) and Client.removals, which last for a call. Then
-// node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, Client.runMu and the
+// Order: cachePager.mu and Client.shedding; names (namelock.go) and Client.removals, which last for a call; mountLosses.mu.
+// Then node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, Client.runMu and the
 // locks of packages session, reader and servers, none of which is held while another of them is taken, but
 // for table.mu before activeSet.mu and cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
 // servers, and lender.mu before Client.runMu. No two nodes' mu are held together.

@@ -30,13 +30,15 @@ type change struct {
 	install func(k *session.Call, err error) // takes the answer, on the read goroutine
 	turn    chan struct{}                    // closed when its caller may send it
 	account *account                         // has one inode more until the master knows of it; nil: none
+	writes  []unsynced                       // that must be durable before it is sent
 }
 
 // early sends the changes. Its mu is taken with a node's mu held, never the other way round.
 type early struct {
-	c     *Client
-	wake  chan struct{}
-	hurry chan struct{} // somebody waits
+	c         *Client
+	wake      chan struct{}
+	hurry     chan struct{} // somebody waits
+	deferring chan struct{} // changes wait for writes
 
 	mu      sync.Mutex
 	queue   *meta.Queue[*change]
@@ -48,7 +50,7 @@ type early struct {
 
 func newEarly(c *Client) *early {
 	return &early{
-		c: c, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1),
+		c: c, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), deferring: make(chan struct{}, 1),
 		queue: meta.NewQueue[*change](), alone: make(map[*node]struct{}),
 	}
 }
@@ -202,7 +204,13 @@ func (e *early) send() {
 func (e *early) next() *change {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	a, _ := e.queue.Next()
+	a, ok := e.queue.Next()
+	if !ok && len(e.queue.Deferred()) > 0 {
+		select {
+		case e.deferring <- struct{}{}:
+		default:
+		}
+	}
 	return a
 }
 

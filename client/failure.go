@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"syscall"
+
+	"github.com/varvefs/varve/inode"
 )
 
 // A write can fail after it has returned. Each File that is open then has the failure until a sync returns it.
@@ -16,6 +18,8 @@ type lossRecord struct {
 	seq   uint64
 	err   error     // the last failure
 	state lossState // for Files that are opened after it
+
+	toRename bool // a rename has returned the last failure
 }
 
 // lossState is what a loss does to a File that was not open when it happened. Each state includes those before it.
@@ -29,8 +33,6 @@ const (
 )
 
 func (l *lossRecord) unreported() bool { return l.state != lossReported }
-
-func (l *lossRecord) raise(s lossState) { l.state = max(l.state, s) }
 
 // lossCursor is how far a File has reported the failures of its inode.
 type lossCursor struct {
@@ -50,7 +52,7 @@ func (f *File) Fail(err error) {
 // held.
 func (n *node) keepFailure(err error, later lossState) {
 	n.loss.seq, n.loss.err = n.loss.seq+1, err
-	n.loss.raise(later)
+	n.raiseLoss(later)
 	for f := n.files.first; f != nil; f = f.fence.next {
 		f.cursor.toWrite, f.cursor.toRead = false, false
 		f.save()
@@ -95,6 +97,17 @@ func (f *File) writeFailure(ctx context.Context) error {
 		f.save()
 	}
 	return err
+}
+
+// renameFailure keeps a file that has lost writes from replacing another one. It fails once, and leaves the loss to Sync.
+func (n *node) renameFailure() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.loss.unreported() || n.loss.toRename || n.attr.Kind == inode.Dir {
+		return nil
+	}
+	n.loss.toRename = true
+	return ErrWritesLost
 }
 
 // readFailure keeps a program from taking old bytes or zeros for those that were given up. One error is not enough,

@@ -393,6 +393,17 @@ func (f *File) Flush(ctx context.Context) error {
 	return f.failure(ctx)
 }
 
+// FlushDurable is Flush that waits for the disks, as Sync does. Unlike Sync it does not use up a failed write.
+func (f *File) FlushDurable(ctx context.Context) error {
+	f.n.mu.Lock()
+	err := f.n.fsync(ctx, false)
+	f.n.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return f.Flush(ctx)
+}
+
 // unflushed says whether something was written since the last Flush. mu is held.
 func (n *node) unflushed() bool { return n.data != nil && n.shut != n.data.Stamp() }
 

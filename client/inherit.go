@@ -34,7 +34,7 @@ func (f *File) MarkLost() {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.loss.raise(lossFailsSync); f.fence.lostWrites {
+	if n.raiseLoss(lossFailsSync); f.fence.lostWrites {
 		return
 	}
 	f.fence.lostWrites = true
@@ -114,11 +114,11 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 	switch {
 	case r.Flags&(saved.Dirty|saved.Failed) == 0:
 	case r.Flags&saved.FailsReads != 0:
-		n.loss.state = lossFailsReads
+		n.raiseLoss(lossFailsReads)
 	case r.Flags&(saved.Dirty|saved.Earlier) == saved.Earlier:
-		n.loss.state = lossOfEarlier
+		n.raiseLoss(lossOfEarlier)
 	default:
-		n.loss.state = lossFailsSync
+		n.raiseLoss(lossFailsSync)
 	}
 	for f := n.files.first; f != nil && r.Flags&saved.Dirty != 0; f = f.fence.next {
 		f.fence.lostWrites = true

@@ -40,7 +40,7 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	reply := &wire.EntryReply{}
 	a := &change{Op: meta.Op{
 		Req: &wire.Link{Ino: ino, Parent: parent, Name: name}, Reply: reply, Names: []meta.Name{{Dir: parent, Name: name}},
-		Inodes: []inode.Ino{parent, ino}, Made: ino, Free: true, Stamp: true,
+		Inodes: []inode.Ino{parent, ino}, Made: ino, Free: true, Stamp: true, Publishes: ino,
 	}}
 	a.install = func(k *session.Call, err error) {
 		out = n.take(k, a, outcome{rights: reply.Rights, attr: &reply.Attr}, err)
@@ -50,9 +50,13 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 		return Node{}, err
 	}
 	if !noasync.Wanted(ctx) {
+		a.publish(n)
 		if out, ok := c.linkEarly(a, p, n, name); ok {
 			return out, nil
 		}
+	}
+	if err := c.syncPublished(ctx, n); err != nil {
+		return Node{}, err
 	}
 	err = c.early.ask(ctx, a)
 	n.mu.Lock()

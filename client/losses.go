@@ -37,7 +37,8 @@ func (c *Client) fillMarks(marks *saved.Marks) error {
 	for _, ino := range earlier {
 		c.withNode(ino, func(n *node) {
 			if !n.loss.unreported() {
-				n.loss.state, n.saved.unlogged = lossOfEarlier, true
+				n.raiseLoss(lossOfEarlier)
+				n.saved.unlogged = true
 			}
 		})
 	}
@@ -65,7 +66,7 @@ func (n *node) setMark(on bool) {
 
 // NoteLoss is for a caller that has lost changes of a file which it has no longer open. They count as lost writes.
 func (c *Client) NoteLoss(ino inode.Ino) {
-	c.withNode(ino, func(n *node) { n.loss.raise(lossFailsSync) })
+	c.withNode(ino, func(n *node) { n.raiseLoss(lossFailsSync) })
 }
 
 // LostFiles counts the files that Close has left unwritten, or with a loss that no Sync has reported. The log names them.

@@ -19,6 +19,8 @@ type renaming struct {
 	v     victim // that has the new name
 	req   *wire.Rename
 	reply *wire.RenameReply
+
+	synced bool // the writes that the new name shows are durable
 }
 
 // Rename moves a name; flags are those of renameat2(2).
@@ -67,9 +69,12 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 		Names: []meta.Name{{Dir: parent, Name: name}, {Dir: newParent, Name: newName}}, Inodes: []inode.Ino{parent, newParent},
 	}
 	r.req.By = own(by)
+	if err := r.syncReplacement(ctx); err != nil {
+		return err
+	}
 	var known bool
 	if r.m, known = p.named(name); r.m != nil {
-		r.Inodes = append(r.Inodes, r.m.ino)
+		r.Inodes, r.Publishes = append(r.Inodes, r.m.ino), r.m.ino
 		r.m.mu.Lock()
 		r.MovesDir = !r.m.known || r.m.attr.Kind == inode.Dir || flags&wire.RenameExchange != 0
 		r.m.mu.Unlock()
@@ -82,6 +87,12 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 	if alike && !noasync.Wanted(ctx) && r.makeEarly() {
 		return nil
 	}
+	return r.ask(ctx, alike)
+}
+
+// ask has the master move the name. alike: the inode stays under the same quotas.
+func (r *renaming) ask(ctx context.Context, alike bool) error {
+	c := r.c
 	defer r.v.parted()
 	if r.m != nil {
 		defer r.m.unpin()
@@ -91,7 +102,12 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 			return err
 		}
 	}
-	err = c.early.ask(ctx, &r.change)
+	if !r.synced {
+		if err := c.syncName(ctx, r.p, r.req.Name, false); err != nil {
+			return err
+		}
+	}
+	err := c.early.ask(ctx, &r.change)
 	c.tellUnheard(ctx, err, r.reply.Moved.Ino, r.reply.Gone.Ino)
 	return err
 }
@@ -101,6 +117,9 @@ func (r *renaming) makeEarly() bool {
 	if r.m == nil || r.Unknown || r.v.n == r.m || r.req.Flags&^wire.RenameNoReplace != 0 || r.v.n != nil && r.req.Flags != 0 ||
 		r.p == r.q && r.req.Name == r.req.NewName || !r.c.early.ready() || !r.claim() {
 		return false
+	}
+	if !r.synced {
+		r.publish(r.m)
 	}
 	if !r.carryOut() {
 		r.m.disclaim(false)
@@ -194,6 +213,9 @@ func (r *renaming) take(k *session.Call, err error) {
 	c, req, reply := r.c, r.req, r.reply
 	if !r.Waits {
 		r.m.mu.Lock()
+		if r.WasDeferred() && err == nil && reply.Moved.Ctime < r.m.attr.Ctime && r.m.queueable() {
+			r.m.untimed = true // it has taken back the time of a later change
+		}
 		r.m.begun(-1)
 		r.m.known = r.m.known && err == nil
 		r.m.mu.Unlock()

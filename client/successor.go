@@ -153,7 +153,7 @@ func (s *succession) refused(c *Client, m wire.Message, err error) {
 	}
 	c.log.Error("a change of before the crash is lost", "change", m, "err", err)
 	for _, ino := range kind.Parties(m) {
-		c.withNode(ino, func(n *node) { n.loss.raise(lossFailsSync) })
+		c.withNode(ino, func(n *node) { n.raiseLoss(lossFailsSync) })
 	}
 }
 

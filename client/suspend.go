@@ -152,12 +152,8 @@ func (c *Client) suspendError(ctx context.Context) error {
 func (c *Client) finishing() bool { return c.closing.Load() || c.suspending.Load() }
 
 // hastenAll begins to send all that is dirty, and returns the files with anything left to do, pinned.
-func (c *Client) hastenAll() (nodes []*node) {
-	c.taskMu.Lock()
-	for n := range c.tasks {
-		nodes = append(nodes, n.pin())
-	}
-	c.taskMu.Unlock()
+func (c *Client) hastenAll() []*node {
+	nodes := c.busy()
 	for _, n := range nodes {
 		n.mu.Lock()
 		n.proto.EndHold()

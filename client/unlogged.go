@@ -30,6 +30,9 @@ func (n *node) take(k *session.Call, a *change, r outcome, err error) (out Node)
 			n.setting--
 		}
 		n.untimed = n.untimed || kind.Untimed && err == nil
+		if a.WasDeferred() && err == nil && r.name != "" && r.attr.Mtime != n.attr.Mtime {
+			n.untimed = true // it may have taken back the time of a later change
+		}
 		n.begun(-1)
 	}
 	if err == nil {

@@ -41,9 +41,13 @@ type Op struct {
 	Discards bool // it may put a name into the trash, which records the path that the master sees then
 	MovesDir bool // it may change the paths below a directory, and so follows all earlier ones that discard
 
-	state  State
-	place  uint64 // in the order in which changes were made
-	intent int    // in the intent log
+	Publishes inode.Ino // that it gives a new name: by a rename or a link
+	Unsynced  bool      // it is deferred until Queue.Synced
+
+	deferred bool
+	state    State
+	place    uint64 // in the order in which changes were made
+	intent   int    // in the intent log
 }
 
 // Base is the Op that a change embeds.
@@ -74,8 +78,10 @@ type Change interface {
 type Queue[C Change] struct {
 	Log *Intents // nil: every caller waits
 
-	line      []C // made already, to be sent
-	turns     []C // whose callers wait for their turn
+	line      []C               // made already, to be sent
+	turns     []C               // whose callers wait for their turn
+	deferred  []C               // out of the line, and not sent: see deferred.go
+	published map[inode.Ino]int // of those, by Op.Publishes
 	held      bool
 	leaving   bool // the last one that Next has given may not be sent yet
 	places    uint64
@@ -90,7 +96,7 @@ type Queue[C Change] struct {
 // NewQueue returns an empty queue.
 func NewQueue[C Change]() *Queue[C] {
 	return &Queue[C]{
-		names: make(map[Name]int), slow: make(map[Name]int),
+		names: make(map[Name]int), slow: make(map[Name]int), published: make(map[inode.Ino]int),
 		inside: make(map[inode.Ino]int), unsettled: make(map[inode.Ino]int),
 	}
 }
@@ -99,7 +105,7 @@ func NewQueue[C Change]() *Queue[C] {
 const Most = 4096
 
 // Ready says whether another change can be made before the master knows of it.
-func (q *Queue[C]) Ready() bool { return len(q.open) < Most && q.Log.room() }
+func (q *Queue[C]) Ready() bool { return len(q.open) < Most && q.Log.room() && !q.overtaken() }
 
 // Latest is the place of the last change so far.
 func (q *Queue[C]) Latest() uint64 { return q.places }
@@ -149,6 +155,19 @@ func (q *Queue[C]) Add(c C) {
 
 // Next takes out a change that may be sent now. Before the next call it must have been sent.
 func (q *Queue[C]) Next() (c C, ok bool) {
+	if c, ok = q.nextDeferred(); ok {
+		q.leaving = true
+		return c, true
+	}
+	for {
+		if c, ok = q.next(); !ok || c.Base().Waits || !q.defers(c) {
+			return c, ok
+		}
+	}
+}
+
+// next takes a change out of the line, or one whose turn has come.
+func (q *Queue[C]) next() (c C, ok bool) {
 	q.leaving = false
 	q.held = len(q.line) > 0 && q.blocked(q.line[0].Base())
 	for i, c := range q.turns {
@@ -182,13 +201,17 @@ func (q *Queue[C]) Next() (c C, ok bool) {
 
 // Turn says whether a change whose caller waits need not be queued at all.
 func (q *Queue[C]) Turn(o *Op) bool {
-	o.place = q.places + 1
+	q.places++
+	o.place = q.places
 	return !q.leaving && q.turn(o)
 }
 
 // turn says whether a change whose caller waits may be sent.
 func (q *Queue[C]) turn(o *Op) bool {
 	if q.behindDiscard(o) {
+		return false
+	}
+	if q.behindDeferred(o) {
 		return false
 	}
 	if o.Unknown && len(q.unsettled) > 0 || slices.ContainsFunc(o.Inodes, func(i inode.Ino) bool { return q.unsettled[i] > 0 }) {
@@ -292,6 +315,8 @@ func (q *Queue[C]) Drop() []C {
 	for _, c := range line {
 		q.depart(c.Base())
 	}
+	line, q.deferred = append(q.deferred, line...), nil
+	clear(q.published)
 	return line
 }
 

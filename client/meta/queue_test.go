@@ -126,6 +126,7 @@ func (w *world) made(o *Op) {
 	if bad := w.here.do(o.Req); bad != "" {
 		w.t.Fatalf("BUG in the test: %T: %s", o.Req, bad)
 	}
+	o.Unsynced = o.Publishes != 0 && rapid.Bool().Draw(w.t, "unsynced")
 	w.seq++
 	o.Req.(interface{ OnceOf() *wire.Once }).OnceOf().Seq = w.seq
 	w.q.Add(o)
@@ -179,7 +180,7 @@ func (w *world) rename(*rapid.T) {
 	}
 	w.made(&Op{
 		Req:   &wire.Rename{Parent: from.Dir, Name: from.Name, NewParent: to.Dir, NewName: to.Name, Ino: v},
-		Names: []Name{from, to}, Inodes: []inode.Ino{from.Dir, to.Dir, m, v}, Slow: true,
+		Names: []Name{from, to}, Inodes: []inode.Ino{from.Dir, to.Dir, m, v}, Slow: true, Publishes: m,
 	})
 }
 
@@ -189,7 +190,7 @@ func (w *world) linkOrSet(*rapid.T) {
 		return
 	}
 	if !w.dirs[i] && w.here[n] == 0 && !w.q.Concerns(n) {
-		w.made(&Op{Req: &wire.Link{Parent: n.Dir, Name: n.Name, Ino: i}, Names: []Name{n}, Inodes: []inode.Ino{n.Dir, i}, Made: i, Free: true, Stamp: true})
+		w.made(&Op{Req: &wire.Link{Parent: n.Dir, Name: n.Name, Ino: i}, Names: []Name{n}, Inodes: []inode.Ino{n.Dir, i}, Made: i, Free: true, Stamp: true, Publishes: i})
 		return
 	}
 	o := &Op{Req: &wire.SetAttr{Ino: i}, Inodes: []inode.Ino{i}, Made: i, Free: true, Stamp: true}
@@ -212,7 +213,7 @@ func (w *world) wait(*rapid.T) {
 // follows checks that a change whose caller waits comes behind all that was made on its inodes: they are known to the
 // master and, if it may execute them later, answered.
 func (w *world) follows(o *Op) {
-	for _, c := range w.q.line {
+	for _, c := range slices.Concat(w.q.line, w.q.deferred) {
 		if c.place < o.place && (o.Unknown || shares(o, c)) {
 			w.t.Fatalf("a caller's change was sent before %T", c.Req)
 		}
@@ -244,9 +245,21 @@ func (w *world) send(*rapid.T) {
 			return
 		case o.Waits:
 			w.follows(o)
+		case o.Unsynced:
+			w.t.Fatalf("%T was sent before its writes were durable", o.Req)
 		default:
 			w.leaving = o
 		}
+	}
+}
+
+// sync makes the writes of the deferred changes durable. Their files must not be waiting for their creation.
+func (w *world) sync(*rapid.T) {
+	for _, o := range w.q.Deferred() {
+		if slices.ContainsFunc(w.q.line, func(c *Op) bool { return c.Req.Kind() == wire.KindMake && c.Made == o.Publishes }) {
+			w.t.Fatalf("%T waits for a file that is made behind it", o.Req)
+		}
+		w.q.Synced(o)
 	}
 }
 
@@ -340,13 +353,14 @@ func TestQueue(t *testing.T) {
 		w := newWorld(t, mem)
 		t.Repeat(map[string]func(*rapid.T){
 			"makeOrRemove": w.makeOrRemove, "removeAll": w.removeAll, "rename": w.rename, "linkOrSet": w.linkOrSet, "wait": w.wait,
-			"send": w.send, "execute": w.execute, "answer": w.answer, "lose": w.lose, "kill": w.kill,
+			"send": w.send, "execute": w.execute, "answer": w.answer, "lose": w.lose, "kill": w.kill, "sync": w.sync,
 		})
 		w.away = false
 		for i := 0; w.q.Open() > 0 || w.q.Held(); i++ {
 			if i > 10000 {
 				t.Fatalf("stuck: %+v", w.q)
 			}
+			w.sync(t)
 			w.send(t)
 			w.finish()
 		}
@@ -407,5 +421,22 @@ func TestRemovalOvertakes(t *testing.T) {
 	}
 	if !slices.Equal(sent, []*Op{slow, passes}) {
 		t.Errorf("%d changes are sent, want the first and the last", len(sent))
+	}
+}
+
+// Callers wait before the request ID of a deferred change becomes too old for the master.
+func TestDeferredIsNotLeftBehind(t *testing.T) {
+	q, deferred := NewQueue[*Op](), &Op{Req: &wire.Rename{}, Publishes: 2, Unsynced: true}
+	q.Add(deferred)
+	q.Next()
+	for passed := 0; q.Turn(&Op{Waits: true}); passed++ {
+		if passed > overtakenMost {
+			t.Fatal("changes pass it without end")
+		}
+	}
+	q.Synced(deferred)
+	first, _ := q.Next()
+	if _, more := q.Next(); first != deferred || more || !q.Turn(&Op{Waits: true}) {
+		t.Error("the queue does not go on")
 	}
 }

@@ -1,0 +1,50 @@
+package client
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/varvefs/varve/inode"
+)
+
+// SyncCursor is how far Client.SyncAll has reported lost writes to one of its users. The zero value has seen none.
+type SyncCursor struct{ seq atomic.Uint64 }
+
+// mountLosses are the losses of all inodes, for SyncAll.
+type mountLosses struct {
+	ever  atomic.Bool // there has been one
+	fresh sync.Map    // its keys are the inodes with a loss that countLosses has not seen
+
+	mu  sync.Mutex // precedes node.mu
+	seq uint64
+}
+
+// raiseLoss notes a new loss of the inode. mu is held.
+func (n *node) raiseLoss(s lossState) {
+	n.loss.state, n.loss.toRename = max(n.loss.state, s), false
+	n.c.losses.ever.Store(true)
+	n.c.losses.fresh.Store(n.ino, nil)
+}
+
+// countLosses returns a number that grows with each loss, but for those that a Sync of their file has reported first,
+// or whose file is gone.
+func (c *Client) countLosses() uint64 {
+	l := &c.losses
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key := range l.fresh.Range {
+		l.fresh.Delete(key)
+		n := c.table.find(key.(inode.Ino))
+		if n == nil { // it was evicted
+			l.seq++
+			continue
+		}
+		n.mu.Lock()
+		if n.loss.unreported() && !n.dead {
+			l.seq++
+		}
+		n.mu.Unlock()
+		n.unpin()
+	}
+	return l.seq
+}
