@@ -20,6 +20,7 @@ var callOf = func() (calls [abi.OpStatx + 1]wire.Call) {
 		abi.OpReadlink: wire.CallReadlink, abi.OpMknod: wire.CallMknod, abi.OpMkdir: wire.CallMkdir, abi.OpUnlink: wire.CallUnlink, abi.OpRmdir: wire.CallRmdir,
 		abi.OpRename: wire.CallRename, abi.OpRename2: wire.CallRename, abi.OpLink: wire.CallLink, abi.OpOpen: wire.CallOpen, abi.OpRead: wire.CallRead,
 		abi.OpWrite: wire.CallWrite, abi.OpStatFS: wire.CallStatFS, abi.OpFsync: wire.CallFsync, abi.OpFsyncDir: wire.CallFsync, abi.OpFlush: wire.CallFlush,
+		abi.OpSyncFS:   wire.CallFsync,
 		abi.OpSetXattr: wire.CallSetXattr, abi.OpGetXattr: wire.CallGetXattr, abi.OpListXattr: wire.CallListXattr, abi.OpRemoveXattr: wire.CallRemoveXattr,
 		abi.OpReadDir: wire.CallReadDir, abi.OpReadDirPlus: wire.CallReadDir, abi.OpGetLk: wire.CallLock, abi.OpSetLk: wire.CallLock, abi.OpSetLkw: wire.CallLock,
 		abi.OpCreate: wire.CallCreate, abi.OpFallocate: wire.CallAllocate, abi.OpLseek: wire.CallSeek, abi.OpCopyRange: wire.CallCopy, abi.OpTmpfile: wire.CallCreate, abi.OpStatx: wire.CallGetAttr,

@@ -47,6 +47,7 @@ type fileSystem struct {
 	replies cache.Replies
 	calls   transport.Calls
 	tickets state.Tickets
+	syncing syncing
 	meters  *meters
 	log     *slog.Logger
 	ctx     context.Context
@@ -121,7 +122,8 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 // StatFs is df(1): in a directory with a quota it shows what that allows. It is also the last that is heard of a mount before it is gone: the
 // kernel does not tell a server of its kind that it unmounts, but umount(8) asks what it
 // is about to unmount. So who asks for the size of the whole mount gets the answer when
-// what programs have left is where it outlives this process.
+// what programs have left is where it outlives this process. That is an attempt and no sync: df and umount must end
+// while servers are away.
 func (f *fileSystem) StatFs(cancel <-chan struct{}, h *gofuse.InHeader, out *gofuse.StatfsOut) (code gofuse.Status) {
 	defer f.meters.observe(opStatFS, time.Now(), &code)
 	var last wire.StatDirReply

@@ -92,6 +92,8 @@ func answerUmount(h *gofuse.InHeader, out []byte) (n int, done bool) {
 		return abi.AnswerWith(out, h.Unique, &root), true
 	case h.Opcode == abi.OpStatFS:
 		return abi.AnswerWith(out, h.Unique, &gofuse.StatfsOut{}), true
+	case h.Opcode == abi.OpSyncFS: // sync(2) of the whole host waits for it
+		return abi.Refuse(out, h.Unique, gofuse.EIO), true
 	}
 	return 0, false
 }

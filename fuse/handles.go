@@ -26,6 +26,7 @@ type handle struct {
 	file      *client.File
 	open      *cache.Inode
 	connected <-chan struct{} // an inherited handle has no file before that
+	opened    time.Time       // with fsync_on_close; zero for an inherited one
 
 	split atomic.Pointer[time.Time] // of its last append, if that may be half of one
 
@@ -66,6 +67,9 @@ func (h *handle) Fail(err error) {
 // newHandle makes a handle that is not in the table yet.
 func (f *fileSystem) newHandle(saved state.Handle) *handle {
 	h := &handle{Handle: saved, connected: f.gate.connected}
+	if f.syncing.onClose && f.gate.passed() {
+		h.opened = time.Now()
+	}
 	if !h.Dir {
 		h.open = f.inodes.Open(h.Ino)
 	}

@@ -61,6 +61,9 @@ var hotOps = [...]hotOp{
 	abi.OpFsync: fixed(func(f *fileSystem, in *gofuse.FsyncIn, _ []byte, _ *struct{}) gofuse.Status {
 		return f.Fsync(nil, in)
 	}),
+	abi.OpSyncFS: fixed(func(f *fileSystem, in *gofuse.InHeader, _ []byte, _ *struct{}) gofuse.Status {
+		return f.SyncFS(in) // it is rare, but go-fuse lacks it
+	}),
 	abi.OpFlush: fixed(func(f *fileSystem, in *gofuse.FlushIn, _ []byte, _ *struct{}) gofuse.Status {
 		return f.Flush(nil, in)
 	}),

@@ -240,7 +240,7 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 	ctx.Flush = true
 	if h.writable() {
 		h.open.Settled(ctx)
-		code = abi.StatusOf(h.file.Flush(ctx))
+		code = abi.StatusOf(f.flushFile(ctx, h))
 	}
 	if h.file.ReadUnseen() {
 		f.notify.Attr(h.Ino)

@@ -163,6 +163,7 @@ func newServer(cfg Config, store *state.Store, dir string, fd int) (*Server, err
 		dir: dir, log: cfg.Log, ctx: ctx, notify: kernel, dirs: kernel.Dirs, inodes: kernel.Inodes,
 		store: store, open: handles{saved: store.Handles}, aliases: store.LoadAliases(), nodes: state.Nodes{Views: store.LoadViews()},
 	}
+	fs.syncing.onClose, fs.syncing.minOpen = cfg.Options.FsyncOnClose, cfg.Options.FsyncMinOpen
 	fs.replaceable = cfg.State != nil
 	fs.direct = cfg.Options.DirectIO
 	if m := store.Mount; m.MapsAll {
@@ -209,6 +210,7 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 			gofuse.CAP_SETXATTR_EXT | // setting an ACL may clear sgid
 			gofuse.CAP_READDIRPLUS_AUTO |
 			gofuse.CAP_EXPORT_SUPPORT | // inodes can be asked for by number: see lookupDot
+			abi.CapSyncFS |
 			gofuse.CAP_ASYNC_DIO | // pieces of one direct I/O in parallel
 			gofuse.CAP_DIRECT_IO_ALLOW_MMAP,
 		// Not WRITEBACK_CACHE: with it the kernel takes its own size and times

@@ -104,9 +104,9 @@ func (s *Server) Abort() error {
 const mappedPatience = 10 * time.Second
 
 // mappable lists the open files whose pages programs may have changed in memory.
-func (s *Server) mappable() map[inode.Ino]*cache.Inode {
+func (f *fileSystem) mappable() map[inode.Ino]*cache.Inode {
 	files := map[inode.Ino]*cache.Inode{}
-	for _, h := range s.fs.open.all() {
+	for _, h := range f.open.all() {
 		if !h.Dir && h.mappable() {
 			files[h.Ino] = h.open
 		}
@@ -114,18 +114,25 @@ func (s *Server) mappable() map[inode.Ino]*cache.Inode {
 	return files
 }
 
-// writeMapped has the kernel drop the pages of those files, before which it writes the changed ones. Unlike syncfs(2)
-// that needs no path to the mount.
+// writeMapped is writePages for all those files.
 func (s *Server) writeMapped() {
 	ctx, stop := context.WithTimeout(s.fs.ctx, mappedPatience)
 	defer stop()
+	s.fs.writePages(ctx, s.fs.mappable())
+}
+
+// writePages has the kernel drop the pages of files, before which it writes the changed ones. Unlike syncfs(2) that
+// needs no path to the mount.
+func (f *fileSystem) writePages(ctx context.Context, files map[inode.Ino]*cache.Inode) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	var all sync.WaitGroup
 	threads := make(chan struct{}, 64) // each drop may keep one
-	for _, o := range s.mappable() {
+	for _, o := range files {
 		all.Go(func() {
 			threads <- struct{}{}
 			if ctx.Err() == nil {
-				<-s.fs.notify.Drop(o, cache.WholeInode).Done
+				<-f.notify.Drop(o, cache.WholeInode).Done
 			}
 			<-threads
 			o.Settled(ctx)
@@ -142,7 +149,7 @@ func (s *Server) writeMapped() {
 // dirty, so a file counts if it has pages, and a process that /proc shows can change them.
 func (s *Server) findUnwritten() {
 	mapped := sync.OnceValue(func() map[uint64]bool { return proc.MappedForWriting(s.fs.store.Mount.Connection) })
-	for ino, o := range s.mappable() {
+	for ino, o := range s.fs.mappable() {
 		if pages, postponed := o.Unwritten(); postponed || pages && mapped()[uint64(ino)] {
 			s.unwritten = append(s.unwritten, ino)
 		}

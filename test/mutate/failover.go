@@ -23,7 +23,8 @@ func all() []aimed {
 	list = append(list, moveMutations...)
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
-		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations, lastMutations)
+		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
+		publishMutations, lastMutations)
 }
 
 // failoverMutations break what keeps two masters from serving at once, and

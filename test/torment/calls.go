@@ -108,5 +108,5 @@ func syncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(unix.Fsync(fd), unix.Close(fd))
+	return errors.Join(unix.Fdatasync(fd), unix.Close(fd)) // an fsync of a mount's root would sync all files
 }

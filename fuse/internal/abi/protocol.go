@@ -55,9 +55,13 @@ const (
 	OpRename2     = 45
 	OpLseek       = 46
 	OpCopyRange   = 47
+	OpSyncFS      = 50
 	OpTmpfile     = 51
 	OpStatx       = 52
 )
+
+// CapSyncFS is FUSE_HAS_SYNCFS of protocol 7.47: the kernel sends SYNCFS to a server that has CAP_SYS_ADMIN.
+const CapSyncFS = 1 << 44
 
 // HeaderSize is the length of what every request begins with.
 const HeaderSize = int(unsafe.Sizeof(gofuse.InHeader{}))

@@ -19,6 +19,8 @@ func (o *Options) ShownChange(next *Options) string {
 func (o *Options) HiddenChange(next *Options) string {
 	return cmp.Or(
 		changed("local_lock", o.LocalLocks(), next.LocalLocks()),
+		changed("fsync_on_close", o.FsyncOnClose, next.FsyncOnClose),
+		changed("mfsfsyncmintime", o.FsyncMinOpen, next.FsyncMinOpen),
 		changed("noshortcircuit", o.NoShort, next.NoShort),
 		changed("direct_io", o.DirectIO, next.DirectIO),
 		changed("readahead_kb", o.ReadAheadKB, next.ReadAheadKB),

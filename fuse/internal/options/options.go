@@ -35,6 +35,9 @@ type Options struct {
 	MaxBackground int // requests of read-ahead and asynchronous I/O in work
 	SpinUS        int // how long to wait awake for the kernel's next request, us
 
+	FsyncOnClose bool          // close(2) of a descriptor that can write is an fsync
+	FsyncMinOpen time.Duration // only if it was open for so long
+
 	LocalPOSIX bool // locks of fcntl(2) hold on this mount only
 	LocalFlock bool // those of flock(2) do
 
@@ -118,6 +121,7 @@ func (o *Options) applyOne(word string) error {
 	case k.set == nil:
 		o.Ignored = append(o.Ignored, word+": "+k.help)
 		return nil
+	case k.lax:
 	case k.value == "" && hasValue:
 		return fmt.Errorf("mount option %q takes no value", name)
 	case k.value != "" && !hasValue:

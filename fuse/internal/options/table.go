@@ -1,7 +1,9 @@
 package options
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +20,7 @@ type option struct {
 	help  string                               // of a hint or a refusal: the reason
 	set   func(o *Options, value string) error // nil: it is a hint
 	wrong bool                                 // it is refused
+	lax   bool                                 // it is accepted with or without a value
 }
 
 // flag makes an option without a value.
@@ -91,6 +94,8 @@ var effects = []option{
 	flag("sync", "every write and every change of a name is durable when it returns", func(o *Options) { o.Sync = true }),
 	flag("async", "writes are durable after fsync (default)", func(o *Options) { o.Sync = false }),
 	flag("dirsync", "every change of a name is durable when it returns", func(o *Options) { o.DirSync = true }),
+	flag("fsync_on_close", "what was written to a file is durable when close returns",
+		func(o *Options) { o.FsyncOnClose, o.FsyncMinOpen = true, 0 }),
 	flag("nonempty", "mount over a directory that is not empty, or over another mount of Varve", func(o *Options) { o.NonEmpty = true }),
 	flag("allow_other", "all users may enter (default for root)", func(o *Options) { o.AllowOther = true }),
 	flag("noallow_other", "only the mounting user may enter", func(o *Options) { o.AllowOther = false }),
@@ -124,6 +129,11 @@ var knownOptions = slices.Concat(effects,
 		flag("diratime", "", func(o *Options) { o.NoDirAtime = false }),
 		flag("symfollow", "", func(o *Options) { o.NoSymlinks = false }),
 		flag("sloppy", "", func(o *Options) { o.Sloppy = true }),
+		{name: "mfsfsyncbeforeclose", lax: true, set: func(o *Options, v string) error {
+			o.FsyncOnClose, o.FsyncMinOpen = v != "0", 0
+			return nil
+		}},
+		{name: "mfsfsyncmintime", lax: true, set: setFsyncMinTime},
 		label("context"), label("fscontext"), label("defcontext"), label("rootcontext"),
 	},
 	hints("it is for mount(8), systemd or autofs", `defaults auto noauto user nouser users nofail _netdev _rnetdev owner group comment
@@ -141,7 +151,6 @@ var knownOptions = slices.Concat(effects,
 	hints("an operation waits until it can be done; the setting mount.timeout ends it before", `mfsioretries mfslogretry mfstimeout
 		mfserroronlostchunk mfserroronnospace`),
 	hints("suid and sgid bits follow the rules of Linux", "mfssugidclearmode mfsmkdircopysgid"),
-	hints("what is closed is on disk about a second later, and at once with fsync", "mfsfsyncbeforeclose mfsfsyncmintime"),
 	hints("extended attributes and locks always work, and for all mounts", "mfsnoxattr mfsnoxattrs mfsnoposixlock mfsnoposixlocks mfsnobsdlock mfsnobsdlocks"),
 	hints("the routes of this host settle from which address it connects", "mfsbind"),
 	hints("tools ask the mount itself", "mfsproxy"),
@@ -157,6 +166,17 @@ func setLocalLock(o *Options, kind string) error {
 		return fmt.Errorf("is %q, it must be none, posix, flock or all", kind)
 	}
 	o.LocalPOSIX, o.LocalFlock = kind == "posix" || kind == "all", kind == "flock" || kind == "all"
+	return nil
+}
+
+// setFsyncMinTime reads mfsfsyncmintime, which is fsync_on_close for files that were open for so many seconds.
+func setFsyncMinTime(o *Options, seconds string) error {
+	const never = 1e9 // fits a time.Duration
+	n, err := strconv.ParseFloat(cmp.Or(seconds, "0"), 64)
+	if err != nil || math.IsNaN(n) {
+		return fmt.Errorf("is %q, it must be a number of seconds", seconds)
+	}
+	o.FsyncOnClose, o.FsyncMinOpen = true, time.Duration(min(max(n, 0), never)*float64(time.Second))
 	return nil
 }
 

@@ -39,7 +39,7 @@ func (r *Request) Repeatable() bool {
 	}
 	switch r.Header().Opcode {
 	case abi.OpLookup, abi.OpGetAttr, abi.OpStatx, abi.OpReadlink, abi.OpAccess, abi.OpStatFS, abi.OpGetXattr, abi.OpListXattr,
-		abi.OpOpenDir, abi.OpReadDir, abi.OpReadDirPlus, abi.OpFsyncDir, abi.OpReleaseDir,
+		abi.OpOpenDir, abi.OpReadDir, abi.OpReadDirPlus, abi.OpFsyncDir, abi.OpSyncFS, abi.OpReleaseDir,
 		abi.OpTmpfile, abi.OpRead, abi.OpLseek, abi.OpPoll, abi.OpFlush, abi.OpFsync, abi.OpRelease,
 		abi.OpGetLk, abi.OpSetLk, abi.OpSetLkw:
 		return true

@@ -236,7 +236,7 @@ func (r *Conn) answer(b *Frame, later bool) error {
 		if m, done = r.handler.BeginRead(b, later); b.Disk != nil || b.Remote != nil {
 			return nil
 		}
-	case r.hot:
+	case r.hot, b.opcode == abi.OpSyncFS: // Server does not know that one
 		m, done = r.handler.AnswerHot(b.Request(), b.Out)
 	}
 	if !done {

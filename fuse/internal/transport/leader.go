@@ -175,7 +175,7 @@ func inline(in []byte) bool {
 	}
 	switch abi.Header(in).Opcode {
 	case abi.OpReadDir, abi.OpReadDirPlus, abi.OpFsync, abi.OpFsyncDir, abi.OpGetLk, abi.OpSetLk, abi.OpSetLkw,
-		abi.OpFallocate, abi.OpLseek, abi.OpCopyRange:
+		abi.OpFallocate, abi.OpLseek, abi.OpSyncFS, abi.OpCopyRange:
 		return false
 	case abi.OpRead:
 		return len(in) >= int(unsafe.Sizeof(gofuse.ReadIn{})) && (*gofuse.ReadIn)(unsafe.Pointer(&in[0])).Size <= InlineMost

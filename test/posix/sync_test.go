@@ -1,0 +1,52 @@
+package posix_test
+
+import (
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/rig"
+)
+
+// Each mount is killed when its call has returned, long before its background would commit anything.
+func TestSyncWithoutFsyncOfTheFile(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	names := []string{"fsync_on_close", "mfsfsyncbeforeclose", "mfsfsyncmintime=0.000001", "closed", "open", "mapped"}
+	var mounts []*rig.Mount
+	for _, option := range append(names[:3:3], "") {
+		mounts = append(mounts, c.MountWith(t, rig.MountOptions{Options: option}))
+	}
+	for i, name := range names { // no mount must wait for a dead one
+		write(t, mounts[min(i, 3)].Dir+"/"+name, "")
+	}
+	openRaw := func(m *rig.Mount, name string, flags int) int {
+		fd, err := unix.Open(m.Dir+"/"+name, flags|unix.O_CLOEXEC, 0)
+		must(t, err)
+		t.Cleanup(func() { _ = unix.Close(fd) }) // its mount is gone
+		return fd
+	}
+	m := mounts[3]
+	write(t, m.Dir+"/mapped", "....")
+	page, err := unix.Mmap(openRaw(m, "mapped", unix.O_RDWR), 0, 4, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	must(t, err)
+	defer func() { must(t, unix.Munmap(page)) }()
+	for i, option := range names[:3] {
+		_, err := os.Stat(mounts[i].Dir + "/" + option)
+		must(t, err)
+	}
+	copy(page, "text")
+	_, err = unix.Write(openRaw(m, "open", unix.O_WRONLY), []byte("text"))
+	must(t, err)
+	write(t, m.Dir+"/closed", "text")
+	must(t, unix.Fsync(openRaw(m, ".", unix.O_RDONLY)))
+	m.Kill()
+	for i, option := range names[:3] {
+		write(t, mounts[i].Dir+"/"+option, "text")
+		mounts[i].Kill()
+	}
+	other := c.Mount(t)
+	for _, name := range names {
+		wantText(t, other+"/"+name, "text")
+	}
+}
