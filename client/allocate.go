@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -27,42 +28,70 @@ func (f *File) Allocate(ctx context.Context, mode uint32, off, size int64) error
 	case f.fence.lost.Load():
 		return f.fence.err()
 	}
-	grows, err := f.mayAllocate(ctx, mode)
-	if err != nil {
-		return err
-	}
-	if mode&AllocPunchHole == 0 && mode&^(AllocKeepSize|AllocZeroRange) == 0 {
-		if err := f.findSpace(ctx, uint64(off), uint64(size)); err != nil {
-			return err
-		}
+	a := allocation{
+		f: f, off: off, end: off + size, zeroes: mode&^AllocKeepSize != 0, extends: mode&AllocKeepSize == 0,
+		fixedLength: f.c.policy.enabled(auth.Setlength),
 	}
 	switch mode {
-	case 0, AllocKeepSize:
-	case AllocPunchHole | AllocKeepSize, AllocZeroRange, AllocZeroRange | AllocKeepSize:
-		if err := f.zero(ctx, off, size); err != nil {
-			return err
-		}
+	case 0, AllocKeepSize, AllocZeroRange, AllocZeroRange | AllocKeepSize:
+		err = f.findSpace(ctx, uint64(off), uint64(size))
+	case AllocPunchHole | AllocKeepSize:
 	default:
 		return status.Unsupported
 	}
-	if mode&AllocKeepSize != 0 {
-		return nil
+	for done := mode == AllocKeepSize; !done && err == nil; {
+		done, err = a.try(ctx)
 	}
-	if err := f.enter(ctx, inode.W); err != nil {
-		return err
-	}
-	f.n.leave(inode.W)
-	short := f.n.attr.Size < uint64(off+size)
-	f.n.mu.Unlock()
-	if !short {
-		return nil
-	}
-	if grows { // its size is not to be set
-		_, err := f.WriteAt(ctx, []byte{0}, off+size-1, WriteFlags{})
-		return err
-	}
-	_, err = f.SetAttr(ctx, wire.SetAttr{Valid: wire.SetSize, Size: uint64(off + size)})
 	return err
+}
+
+// allocation is what one Allocate does to the bytes off..end. Like a write it changes the file here, under W, and
+// reaches the master with a Commit. A SetAttr of the size would cut off what another mount has written meanwhile.
+type allocation struct {
+	f               *File
+	off, end        int64
+	zeroes, extends bool
+	fixedLength     error // why the rule of the credential lets no file be extended
+}
+
+// try checks and acts under one use of W. If it is not done, W was lost and nothing has changed.
+func (a *allocation) try(ctx context.Context) (done bool, err error) {
+	if err := a.f.enter(ctx, inode.W); err != nil {
+		return false, err
+	}
+	n := a.f.n
+	defer n.mu.Unlock()
+	defer n.leave(inode.W)
+	if !n.attr.Extra.MayAllocate(!a.zeroes) {
+		return false, status.Perm
+	}
+	losses, end, inside := n.file().Losses(), uint64(a.end), min(a.end, int64(n.attr.Size))
+	zeroes := a.zeroes && a.off < inside
+	var chunks []uint32
+	if zeroes {
+		chunks, err = n.chunksIn(ctx, a.off, inside)
+	}
+	for ; err == nil; err = n.borrow(ctx, a.end, 0) {
+		if err := a.f.fence.err(); err != nil || !n.proto.MayFinish() || n.file().Losses() != losses {
+			return false, err
+		}
+		grows := a.extends && end > n.attr.Size
+		if grows && a.fixedLength != nil {
+			return false, a.fixedLength
+		}
+		if grows && !n.charge(end, end) {
+			continue
+		}
+		if zeroes {
+			n.zero(chunks, a.off, inside)
+		}
+		if grows {
+			n.resized(end)
+			n.touch(end)
+		}
+		return true, nil
+	}
+	return false, err
 }
 
 // findSpace says whether there is space for the holes in off..off+size, and what lies behind
@@ -72,6 +101,9 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 	file, err := c.GetAttr(ctx, f.n.ino)
 	if err != nil {
 		return err
+	}
+	if !file.Attr.Extra.MayAllocate(true) {
+		return status.Perm
 	}
 	full := blocksFor(max(file.Attr.Size, off+size))
 	need := min(size, unit*(full-min(full, file.Attr.Blocks)))
@@ -116,28 +148,8 @@ func (f *File) fitsClass(ctx context.Context, a *inode.Attr, need uint64) bool {
 	return f.n.ask(ctx, &wire.StatDir{Ino: f.n.ino}, &space, nil) == nil && need <= space.Avail
 }
 
-// zero makes off..off+size read as zeros, as far as the file reaches.
-func (f *File) zero(ctx context.Context, off, size int64) error {
-	n := f.n
-	if err := f.enter(ctx, inode.W); err != nil {
-		return err
-	}
-	// The use of W is kept until the end: the layout stays what it is.
-	defer func() {
-		n.leave(inode.W)
-		n.mu.Unlock()
-	}()
-	end := min(off+size, int64(n.attr.Size))
-	if end <= off {
-		return nil
-	}
-	chunks, err := n.chunksIn(ctx, off, end)
-	if err != nil {
-		return err
-	}
-	if err := f.fence.err(); err != nil {
-		return err
-	}
+// zero makes off..end, which lies within the file and has these chunks, read as zeros. mu and W are held.
+func (n *node) zero(chunks []uint32, off, end int64) {
 	d, wasDense := n.file(), dense(&n.attr)
 	d.dropCached(uint64(off), uint64(end))
 	d.bill.punched(uint64(off), uint64(end))
@@ -149,7 +161,6 @@ func (f *File) zero(ctx context.Context, off, size int64) error {
 		n.attr.Blocks -= min(n.attr.Blocks, (to-from)*(holePage/unit))
 	}
 	n.touch(uint64(end))
-	return nil
 }
 
 // chunksIn lists the chunks of the bytes off..end that exist or are being written. mu is held before and after.

@@ -84,7 +84,7 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 		n.mu.Unlock()
 	}
 	if !n.regroups(ctx, &set) {
-		if out, ok := c.setEarly(n, &set); ok {
+		if out, ok := c.setEarly(ctx, n, &set); ok {
 			return out, nil
 		}
 	}

@@ -47,16 +47,17 @@ func (b *bill) needs(attr *inode.Attr, off, end uint64) (use inode.Usage, known 
 
 // pay accepts a write as far as quotas go; false: room has to be borrowed first. mu and W are held.
 func (n *node) pay(off int64, size int) bool {
-	if size == 0 {
-		return true
-	}
+	return size == 0 || n.charge(uint64(off), uint64(off)+uint64(size))
+}
+
+// charge is pay for the bytes from..end. An empty range only extends the file.
+func (n *node) charge(from, end uint64) bool {
 	if n.attr.Flags&inode.HasQuota == 0 {
 		if n.data != nil && len(n.data.bill.pages) > 0 { // the quota is gone
 			n.data.bill.forgetPages()
 		}
 		return true
 	}
-	from, end := uint64(off), uint64(off)+uint64(size)
 	b := &n.file().bill
 	use, known := b.needs(&n.attr, from, end)
 	if !known {

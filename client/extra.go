@@ -50,12 +50,3 @@ func (f *File) mayWrite(off int64) error {
 	}
 	return nil
 }
-
-// mayAllocate says whether the flags allow an fallocate(2); grows: the file only ever gets longer.
-func (f *File) mayAllocate(ctx context.Context, mode uint32) (grows bool, err error) {
-	a, err := f.c.GetAttr(ctx, f.n.ino)
-	if err == nil && !a.Attr.Extra.MayAllocate(mode&^AllocKeepSize == 0) {
-		err = status.Perm
-	}
-	return a.Attr.Extra&inode.AppendOnly != 0, err
-}

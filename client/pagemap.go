@@ -27,6 +27,9 @@ type pageMap struct {
 
 // pagesOf gives the pages of a chunk that the bytes off..end of its file touch.
 func pagesOf(index uint32, off, end uint64) (from, to uint32) {
+	if off >= end {
+		return 0, 0
+	}
 	start := uint64(index) * chunk.Size
 	within := func(at uint64) uint32 { return uint32(min(at-min(at, start), chunk.Size)) }
 	return within(off) / holePage, (within(end) + holePage - 1) / holePage

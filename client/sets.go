@@ -40,12 +40,19 @@ func (n *node) queueable() bool { return n.settable() && (n.data == nil || !n.da
 
 // setEarly carries out a SetAttr before the master knows of it; ok false: it
 // cannot, and nothing has happened.
-func (c *Client) setEarly(n *node, set *wire.SetAttr) (out Node, ok bool) {
+func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out Node, ok bool) {
 	if set.Valid&^settable != 0 || !c.early.ready() {
 		return Node{}, false
 	}
+	if set.ClearIDs && c.ses.Features().Has(wire.Release6) {
+		return Node{}, false // a mode that waits for a Commit would undo a chmod if W is lost and regained
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if set.ClearIDs && n.proto.Enter(ctx, inode.W) == nil { // an older master sets the mode that it is sent
+		n.leave(inode.W)
+		set.Mode = set.ModeAfter(n.attr.Mode)
+	}
 	if !n.settable() || n.data != nil && n.data.Outgrown(n.proto.Becomes(set)) {
 		return Node{}, false
 	}

@@ -39,12 +39,15 @@ func (c *Client) shareRange(ctx context.Context, in *File, offIn int64, out *Fil
 		return 0
 	}
 	at, end := offOut/chunk.Size, (offIn+size+chunk.Size-1)/chunk.Size
-	args, err := json.Marshal(wire.ShareArgs{From: uint64(in.n.ino), To: uint64(out.n.ino), First: offIn / chunk.Size, End: &end, At: &at})
+	args, err := json.Marshal(wire.ShareArgs{
+		From: uint64(in.n.ino), To: uint64(out.n.ino), First: offIn / chunk.Size, End: &end, At: &at,
+		Bytes: uint64(size), // the source may be resized before the master acts
+	})
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
 	ctx = session.Fenced(ctx, func() error { return cmp.Or(in.fence.err(), out.fence.err()) })
-	if _, err = c.Ask(ctx, out.n.ino, wire.AskShare, args); err != nil {
+	if _, err = c.AskRequiring(ctx, wire.Release6, status.Unsupported, out.n.ino, wire.AskShare, args); err != nil {
 		if status.CodeOf(err) == status.Unsupported {
 			c.shareNot.Store(c.now() + int64(shareAgain))
 		}

@@ -40,7 +40,7 @@ func (f *fileSystem) killSgid(ctx *transport.Request, ino inode.Ino, h *gofuse.I
 	if err != nil || !access.SgidOutlivesKill(a) || slices.Contains(groupsOf(ctx, &h.Caller), a.Gid) {
 		return err
 	}
-	_, err = f.client.SetAttr(ctx, ino, wire.SetAttr{Valid: wire.SetMode, Mode: a.Mode &^ (unix.S_ISUID | unix.S_ISGID)})
+	_, err = f.client.SetAttr(ctx, ino, wire.ClearingIDs(a.Mode))
 	f.notify.Attr(ino)
 	if errors.Is(err, status.Perm) {
 		return nil // the mode of an append-only file cannot be set

@@ -141,7 +141,18 @@ func (l *loop) step(c *change) {
 		return
 	}
 	c.logged = true
+	l.conflicts.Log(&c.claim)
 	l.append(c, op)
+}
+
+// awaitApplied is for an operation that is computed from an inode's attributes. While the state lacks a logged change
+// of the inode it returns wait.ErrWaiting, and retries c later.
+func (l *loop) awaitApplied(c pipeline.Pending, ino inode.Ino) error {
+	if !l.conflicts.Logged(ino) {
+		return nil
+	}
+	l.waits.Until(conflict.Unmarked(ino), c.Retry)
+	return wait.ErrWaiting
 }
 
 // checkedOp is op for a change that its session may still make.

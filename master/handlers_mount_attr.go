@@ -72,6 +72,12 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
 		}
+		if m.ClearIDs {
+			if err := l.awaitApplied(c, m.Ino); err != nil {
+				return nil, err
+			}
+			op.Mode = m.ModeAfter(l.attr(m.Ino).Mode)
+		}
 		if m.Valid&(wire.SetSize|wire.SetMtime|wire.SetMtimeNow) != 0 {
 			cut := uint64(math.MaxUint64)
 			if m.Valid&wire.SetSize != 0 {

@@ -170,6 +170,9 @@ func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 		Check:  q.check,
 		Caller: func() *access.Caller { return l.caller(q, &args.Asker) },
 		AwaitRecovery: func(c pipeline.Pending, ino inode.Ino) error {
+			if err := l.awaitApplied(c, ino); err != nil {
+				return err
+			}
 			w := waitingShare{waitingRequest{l, q}, c}
 			if err := l.chunks.Recovery.MayResize(w, ino, math.MaxUint64); err != nil {
 				return err

@@ -80,6 +80,24 @@ type SetAttr struct {
 	Goal  uint8
 	Trash uint32
 	Early
+	// ClearIDs goes with SetMode: the inode only loses suid and sgid, whatever its mode is by then. Mode is what the sender
+	// expects to remain. With the feature Release6.
+	ClearIDs bool
+}
+
+// ClearingIDs returns the request that takes suid and sgid from a file which was last seen with this mode.
+func ClearingIDs(mode uint32) SetAttr {
+	m := SetAttr{Valid: SetMode, ClearIDs: true}
+	m.Mode = m.ModeAfter(mode)
+	return m
+}
+
+// ModeAfter returns the mode that SetMode gives to an inode with this one.
+func (m *SetAttr) ModeAfter(mode uint32) uint32 {
+	if m.ClearIDs {
+		return mode &^ 0o6000
+	}
+	return m.Mode
 }
 
 func (*SetAttr) Kind() Kind { return KindSetAttr }
@@ -96,6 +114,9 @@ func (m *SetAttr) Fields(c *codec.Codec) {
 	c.U8(&m.Goal)
 	c.U32(&m.Trash)
 	m.Early.fields(c)
+	if has(c, Release6) {
+		c.Bool(&m.ClearIDs)
+	}
 }
 
 // GetXattr asks for one extended attribute. Reply: BytesReply or NoAttr.

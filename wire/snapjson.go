@@ -60,6 +60,8 @@ type ShareArgs struct {
 	First  int64  `json:"first,omitempty"`  // of its chunks; below 0: from the end
 	End    *int64 `json:"end,omitempty"`    // behind the last one, below 0: from the end; none: all
 	At     *int64 `json:"at,omitempty"`     // chunk where they go; none: behind all that is there
+	// Bytes, unless 0, is how many the chunks must have; else the request is refused. With the feature Release6.
+	Bytes uint64 `json:"bytes,omitempty"`
 }
 
 // ShareReply has the new size of the file.

@@ -111,7 +111,7 @@ func (c *call) killSgid(n *access.Inode) error {
 	if !access.SgidOutlivesKill(&n.Attr) || c.who.MayKeepSgid(n.Gid) {
 		return nil
 	}
-	err := c.set(n, wire.SetAttr{Valid: inode.SetMode, Mode: n.Mode &^ (syscall.S_ISUID | syscall.S_ISGID)})
+	err := c.set(n, wire.ClearingIDs(n.Mode))
 	if errors.Is(err, status.Perm) {
 		return nil // the mode of an append-only file cannot be set
 	}

@@ -279,6 +279,9 @@ func (f *File) truncate(c *call, n *access.Inode, size int64) error {
 		if err == nil && now.Attr.Flags&inode.HasCaps != 0 { // the superuser keeps suid and sgid, but not these
 			err = c.client.RemoveXattr(ctx, f.ino, inode.XattrCaps)
 		}
+		if errors.Is(err, status.NoAttr) { // another writer has removed them meanwhile
+			return nil
+		}
 		return err
 	})
 	if err != nil {

@@ -68,7 +68,8 @@ func (j *Judge) Check(req wire.Message) error {
 	case *wire.RemoveXattr:
 		return j.MaySetXattr(j.Inode(m.Ino), m.Name, true)
 	case *wire.SetAttr:
-		return j.MaySet(j.Inode(m.Ino), m.Valid, &inode.Attr{Mode: m.Mode, Uid: m.Uid, Gid: m.Gid})
+		n := j.Inode(m.Ino)
+		return j.MaySet(n, m.Valid, &inode.Attr{Mode: m.ModeAfter(n.Mode), Uid: m.Uid, Gid: m.Gid})
 	case *wire.Make:
 		return j.MayMake(j.Inode(m.Parent), &inode.Attr{Kind: m.What, Mode: m.Mode, Uid: m.Uid, Gid: m.Gid})
 	case *wire.Link:

@@ -21,6 +21,7 @@ func all() []aimed {
 		list = append(list, aimed{m, storeTests})
 	}
 	list = append(list, moveMutations...)
+	list = append(list, conditionMutations...)
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
 		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,

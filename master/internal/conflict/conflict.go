@@ -24,6 +24,7 @@ type Claim struct {
 
 	marked []inode.Ino
 	locked bool
+	logged bool
 
 	// Room for what most changes need.
 	fewMarked [2]inode.Ino
@@ -51,6 +52,7 @@ type Table struct {
 type marks struct {
 	first        uint64 // the session that made the first
 	all, byFirst int32
+	logged       int32 // of changes whose operation is logged and not yet applied
 }
 
 type lock struct {
@@ -147,21 +149,37 @@ func (t *Table) Mark(c *Claim, ino inode.Ino) {
 		c.marked = c.fewMarked[:0]
 	}
 	c.marked = append(c.marked, ino)
-	t.count(ino, c.Session, 1)
+	t.count(ino, c, 1)
 }
 
 // Unmark removes all marks of c, and wakes what waits for Unmarked.
 func (t *Table) Unmark(c *Claim) {
 	for _, ino := range c.marked {
-		t.count(ino, c.Session, -1)
+		t.count(ino, c, -1)
 		t.waits.Wake(Unmarked(ino))
 	}
-	c.marked = c.marked[:0]
+	c.marked, c.logged = c.marked[:0], false
 }
 
-// count adds n to a session's marks of ino.
-func (t *Table) count(ino inode.Ino, session uint64, n int32) {
-	m := t.marks[ino]
+// Log records that the operation of c is on its way to the changelog, until Unmark.
+func (t *Table) Log(c *Claim) {
+	c.logged = true
+	for _, ino := range c.marked {
+		m := t.marks[ino]
+		m.logged++
+		t.marks[ino] = m
+	}
+}
+
+// Logged reports whether a change of ino is logged that the state does not show yet.
+func (t *Table) Logged(ino inode.Ino) bool { return t.marks[ino].logged != 0 }
+
+// count adds n to the marks of ino, for a claim.
+func (t *Table) count(ino inode.Ino, c *Claim, n int32) {
+	m, session := t.marks[ino], c.Session
+	if c.logged {
+		m.logged += n
+	}
 	if m.all == 0 {
 		m.first = session
 	}

@@ -20,7 +20,7 @@ type ShareRequest struct {
 	// Caller returns the process that asks, as the tree confines it at that moment.
 	Caller func() *access.Caller
 	// AwaitRecovery returns wait.ErrWaiting, and retries c later, while it is not known what a writer that is gone has
-	// left in a file.
+	// left in a file, or a logged change of the file is not applied yet.
 	AwaitRecovery func(c pipeline.Pending, ino inode.Ino) error
 	Answer        func(*wire.ShareReply, error)
 }
@@ -118,14 +118,20 @@ func (s *share) plan() (*state.Share, error) {
 	if s.Args.End != nil {
 		end = fromEnd(*s.Args.End, all)
 	}
-	if first >= end {
+	var bytes uint64
+	if first < end {
+		bytes = min(uint64(end-first)*chunk.Size, from-uint64(first)*chunk.Size)
+	}
+	if want := s.Args.Bytes; want != 0 && want != bytes {
+		return nil, status.Errorf(status.Invalid, "the chunks have %d bytes, not %d", bytes, want)
+	}
+	if bytes == 0 {
 		return nil, nil
 	}
 	at := chunksOf(to)
 	if s.Args.At != nil {
 		at = *s.Args.At
 	}
-	bytes := min(uint64(end-first)*chunk.Size, from-uint64(first)*chunk.Size)
 	size := uint64(at)*chunk.Size + bytes
 	switch {
 	case at < 0 || bytes%chunk.Size != 0 && size < to:
