@@ -43,8 +43,9 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 		return err
 	}
 	defer q.unpin()
+	by = c.renamer(by, flags)
 	admitted, err := c.policy.admit(ctx, func() wire.Message {
-		return &wire.Rename{Parent: parent, Name: name, NewParent: newParent, NewName: newName, Flags: flags}
+		return &wire.Rename{Parent: parent, Name: name, NewParent: newParent, NewName: newName, Flags: flags, By: own(by)}
 	})
 	if err != nil {
 		return err
@@ -235,7 +236,7 @@ func (r *renaming) take(k *session.Call, err error) {
 	if r.Waits && (r.p == r.q && req.Name == req.NewName || reply.Replaced && reply.Gone.Ino == reply.Moved.Ino) {
 		return // two names of one inode: rename(2) does nothing
 	}
-	old := inode.Ino(0)
+	old := reply.Whiteout
 	if exchange {
 		old = reply.Gone.Ino
 		c.movedTo(old, r.p.ino)

@@ -143,7 +143,8 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	from, to := state.EntryName{Dir: f.nodes.Ino(in.NodeId), Name: name}, state.EntryName{Dir: f.nodes.Ino(in.Newdir), Name: newName}
 	ctx := f.context(cancel, &in.InHeader)
 	code = f.permitsChange(ctx, func() wire.Message {
-		return &wire.Rename{Parent: from.Dir, Name: name, NewParent: to.Dir, NewName: newName, Flags: in.Flags}
+		by := &wire.Remover{Uid: in.Uid, Gid: in.Gid}
+		return &wire.Rename{Parent: from.Dir, Name: name, NewParent: to.Dir, NewName: newName, Flags: in.Flags, By: by}
 	})
 	if code != gofuse.OK {
 		return code
@@ -152,6 +153,7 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	r := f.notify.BeginRename(f.client, from, to, exchange)
 	standIn := isStandIn(&in.InHeader) || state.StandsIn(in.Newdir)
 	by := f.removers.Renaming(in.Pid, in.Uid)
+	by.Gid = in.Gid
 	if code = abi.StatusOf(f.client.RenameBy(ctx, from.Dir, name, to.Dir, newName, in.Flags, &by)); code == gofuse.OK {
 		f.removers.Named(in.Pid, to.Dir)
 		f.aliases.Renamed(from, to, exchange, standIn)

@@ -199,8 +199,8 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 		Debug:                o.Debug,
 		Logger:               slog.NewLogLogger(log.Handler(), level),
 		EnableLocks:          true,
-		DisabledCapabilities: o.LocalLocks(),
-		EnableAcl:            checked, // it has the kernel check permissions
+		DisabledCapabilities: o.LocalLocks() | gofuse.CAP_PASSTHROUGH, // unused, and it costs a level of overlayfs
+		EnableAcl:            checked,                                 // it has the kernel check permissions
 		EnableSymlinkCaching: true,
 		// Pages stay until the Notifier drops them, whatever mtime says.
 		ExplicitDataCacheControl: true,

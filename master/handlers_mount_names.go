@@ -324,7 +324,10 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		if c.s.access().Hidden(moved) {
 			return nil, status.NotFound
 		}
-		var err error
+		err := l.admitWhiteout(c, m)
+		if err != nil {
+			return nil, err
+		}
 		if e, restores := l.st.Trash().Entry(moved); restores {
 			err = l.trash.AdmitMove(c, l.caller(c.q, nil), &out, &e, m.NewParent)
 		} else {
@@ -349,6 +352,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		l.trash.Changed(&res)
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}
 		reply.Rights = l.caps.Grant(c.s.id, res.Ino, inode.R)
+		reply.Whiteout = l.leftWhiteout(c.s, m, &res)
 		if res.Gone != 0 {
 			reply.Replaced = true
 			reply.Gone = l.last(&res, res.Gone)

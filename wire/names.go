@@ -243,6 +243,18 @@ func (m *Rename) Fields(c *codec.Codec) {
 	}
 }
 
+// Whiteout describes the device that RenameWhiteout leaves under the old name, or returns nil without that flag.
+func (m *Rename) Whiteout() *Make {
+	if m.Flags&RenameWhiteout == 0 {
+		return nil
+	}
+	device := &Make{Parent: m.Parent, Name: m.Name, What: inode.CharDev}
+	if m.By != nil {
+		device.Uid, device.Gid = m.By.Uid, m.By.Gid
+	}
+	return device
+}
+
 // RenameReply: Moved is the inode that moved; Gone, when Replaced is set, the
 // one whose name was taken (after RenameExchange: the other one that moved).
 type RenameReply struct {
@@ -256,6 +268,8 @@ type RenameReply struct {
 
 	DirRights    inode.Rights // on Parent
 	NewDirRights inode.Rights
+
+	Whiteout inode.Ino // what the old name has after RenameWhiteout. With the feature Release6
 }
 
 func (*RenameReply) Kind() Kind { return KindRenameReply }
@@ -269,6 +283,9 @@ func (m *RenameReply) Fields(c *codec.Codec) {
 	Attr(c, &m.NewParent)
 	codec.Uint(c, &m.DirRights)
 	codec.Uint(c, &m.NewDirRights)
+	if has(c, Release6) {
+		codec.Uint(c, &m.Whiteout)
+	}
 }
 
 // Link gives Ino another name. Reply: EntryReply.

@@ -13,7 +13,8 @@ type Remover struct {
 	Run     uint32 // tells apart processes with the same number, and removals of one process that lie far apart
 	Command string // at most MaxCommand bytes
 	Cause   inode.Cause
-	Anew    bool // the process has made a name in the directory since it last removed one there
+	Anew    bool   // the process has made a name in the directory since it last removed one there
+	Gid     uint32 // only for the whiteout of a Rename. With the feature Release6
 }
 
 // MaxCommand bounds Remover.Command.
@@ -27,6 +28,9 @@ func (by *Remover) Fields(c *codec.Codec) {
 	c.Str(&by.Command, MaxCommand)
 	c.U8((*uint8)(&by.Cause))
 	c.Bool(&by.Anew)
+	if has(c, Release6) {
+		c.U32(&by.Gid)
+	}
 }
 
 // HasRoom asks whether the trash would yield so many bytes to writes. Nothing is given up. Reply: Empty, or NoSpace.

@@ -37,7 +37,8 @@ func Operations(req wire.Message) auth.Operations {
 	case *wire.Remove:
 		return removal(m.Dir)
 	case *wire.Rename:
-		return opIf(m.Name != m.NewName, auth.Rename) | opIf(m.Parent != m.NewParent, auth.Move)
+		return opIf(m.Name != m.NewName, auth.Rename) | opIf(m.Parent != m.NewParent, auth.Move) |
+			opIf(m.Flags&wire.RenameWhiteout != 0, auth.Mkdev)
 	case *wire.SetAttr:
 		return opIf(m.Valid&inode.SetMode != 0, auth.Chmod) |
 			opIf(m.Valid&(inode.SetUid|inode.SetGid) != 0, auth.Chown) |

@@ -77,6 +77,11 @@ func (j *Judge) Check(req wire.Message) error {
 	case *wire.Remove:
 		return j.take(m.Parent, m.Name, false)
 	case *wire.Rename:
+		if device := m.Whiteout(); device != nil {
+			if err := j.Check(device); err != nil {
+				return err
+			}
+		}
 		across := m.Parent != m.NewParent
 		return cmp.Or(j.take(m.Parent, m.Name, across),
 			j.take(m.NewParent, m.NewName, across && m.Flags&wire.RenameExchange != 0))

@@ -57,6 +57,8 @@ func TestCheck(t *testing.T) {
 	}{
 		"search root's own":    {&wire.Lookup{Parent: 'P'}, "AAA"},
 		"search another's":     {&wire.Lookup{Parent: 'O'}, "AA."},
+		"whiteout":             {&wire.Rename{Parent: 'G', Name: "m", NewParent: 'G', NewName: "z", Flags: wire.RenameWhiteout}, "PPP"},
+		"clear suid":           {&wire.SetAttr{Ino: 'w', Valid: wire.SetMode, Mode: 0o777, ClearIDs: true}, "..."},
 		"list":                 {&wire.ReadDir{Ino: 'R'}, "..."},
 		"list root's own":      {&wire.ReadDir{Ino: 'P'}, "AAA"},
 		"read root's own":      {&wire.Layout{Ino: 's'}, "AAA"},

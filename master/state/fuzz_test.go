@@ -89,6 +89,7 @@ func someOps() []Op {
 		&ReserveParts{3}, &DropParts{[]chunk.ID{1, 2}}, &SetStripe{1, 2, NewStripe{2, 3, []chunk.ID{4, 5, 6}}},
 		&SealStripe{1, 2, 3, NewStripe{2, 4, []chunk.ID{5, 6, 7}}}, &ReplaceParts{[]chunk.ID{1}, []chunk.ID{2}},
 		&Unstripe{1, 2, 3}, &Hide{1, 2, 3, 4, 5}, &DropOverlay{1, 2},
+		&Whiteout{ReplaceBy{Rename{Parent: 1, Name: "a", NewParent: 2, NewName: "b"}, Remover{Known: true, Uid: 3}}, 4},
 	}
 }
 

@@ -81,6 +81,7 @@ var ops = [...]func() Op{
 	OpUpgradeTrash: emptyOp[UpgradeTrash],
 	OpDiscardBy:    emptyOp[DiscardBy],
 	OpReplaceBy:    emptyOp[ReplaceBy],
+	OpWhiteout:     emptyOp[Whiteout],
 	OpRecover:      emptyOp[Recover],
 	OpPurgeEntries: emptyOp[PurgeEntries],
 	OpFillLink:     emptyOp[FillLink],

@@ -20,7 +20,7 @@ const (
 const (
 	RenameNoReplace = 1
 	RenameExchange  = 2
-	RenameWhiteout  = 4 // refused: Invalid
+	RenameWhiteout  = 4 // refused: Invalid; see Whiteout
 )
 
 // Make creates an inode of any kind under Name. An empty Name makes a file

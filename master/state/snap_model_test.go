@@ -287,7 +287,7 @@ func (x *snapMachine) move() {
 	if to = x.nameOf(x.ino()); x.one(3) {
 		o.NewParent, o.NewName, o.Flags = to.Dir, to.Name, RenameExchange
 	}
-	x.run(oneOf[Op](x, &o, &ReplaceBy{o, x.by}))
+	x.run(oneOf[Op](x, &o, &ReplaceBy{o, x.by}, &Whiteout{ReplaceBy{o, x.by}, 5}))
 }
 
 func (x *snapMachine) hardLink() {

@@ -69,7 +69,12 @@ func (k *Keeper) RemoveOp(op *state.Remove, by *wire.Remover) state.Op {
 func (k *Keeper) RenameOp(op *state.Rename, by *wire.Remover) state.Op {
 	switch {
 	case k.upgrade() && by != nil:
-		return &state.ReplaceBy{Rename: *op, By: removerOf(by)}
+		replace := &state.ReplaceBy{Rename: *op, By: removerOf(by)}
+		if op.Flags&state.RenameWhiteout == 0 {
+			return replace
+		}
+		replace.Flags &^= state.RenameWhiteout
+		return &state.Whiteout{ReplaceBy: *replace, Gid: by.Gid}
 	case k.Enabled():
 		return &state.Replace{Rename: *op}
 	}
