@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -117,6 +118,8 @@ func (r *Conn) initialize() error {
 		m, agreed := r.store.Mount, abi.As[gofuse.InitOut](b.Out[abi.OutHeaderSize:max(b.m, abi.OutHeaderSize)])
 		copy(m.Init[:], b.Request())
 		m.Flags, m.Protocol, m.MaxWrite = agreed.Flags64(), agreed.Minor, agreed.MaxWrite
+		// A successor need not agree to what this adds.
+		fitSysctls(os.DirFS(sysctlDir), (*gofuse.InitOut)(unsafe.Pointer(&b.Out[abi.OutHeaderSize])), r.log)
 		err = sendAnswer(r.fd, b.Out[:b.m])
 	}
 	if err != nil {
