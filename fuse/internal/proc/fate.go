@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"os"
 	"strconv"
+
+	"golang.org/x/sys/unix"
 )
 
 // Fate is what will become of a thread that waits for us.
@@ -11,28 +13,45 @@ type Fate uint8
 
 const (
 	GoesOn  Fate = iota // as far as is known
-	Exiting             // it ends, of itself or killed, and is closing its files
+	Exiting             // it ends, and is closing its files
 	Killed              // a fatal signal is pending: it never gets back to its program
+	Dying               // it is Exiting by a signal to its process, and may wait for asynchronous I/O
 )
 
-const sigKill = 1 << (9 - 1) // SIGKILL in a mask of signals
+// Masks of signals.
+const (
+	sigKill = 1 << (unix.SIGKILL - 1)
+	// harmless are those whose default action does not end a process.
+	harmless = (1<<unix.SIGCHLD | 1<<unix.SIGCONT | 1<<unix.SIGURG | 1<<unix.SIGWINCH |
+		1<<unix.SIGSTOP | 1<<unix.SIGTSTP | 1<<unix.SIGTTIN | 1<<unix.SIGTTOU) >> 1
+)
 
-// fateOf judges what /proc/TID/status says. A signal that will end a process is a pending SIGKILL
-// of each of its threads, whichever signal it was, unless the program handles it or a core is
-// to be dumped: that is what the kernel itself asks before it gives up a wait
-// (fatal_signal_pending). A thread that ends does not show it any more; it has given up its
-// memory before it closes its files (do_exit in kernel/exit.c). A thread of the kernel has none
-// either: what it closes, like the file of a loop device, is not waited for longer than that of one that ends.
+// fateOf judges what /proc/TID/status says. Linux turns most fatal signals into a pending SIGKILL of each thread, but
+// not one that dumps core, nor one that finds another signal pending. Those stay pending as they are.
+//
+// A thread that ends has given up its memory before it closes its files (do_exit in kernel/exit.c). A thread of the
+// kernel has none either: what it closes, like the file of a loop device, is not waited for any longer.
 func fateOf(status []byte) Fate {
-	_, pending, found := bytes.Cut(status, []byte("\nSigPnd:\t"))
-	if !found {
+	if !bytes.Contains(status, []byte("\nSigPnd:\t")) {
 		return GoesOn
 	}
-	pending, _, _ = bytes.Cut(pending, []byte("\n"))
-	if mask, _ := strconv.ParseUint(string(pending), 16, 64); mask&sigKill != 0 {
-		return Killed
+	field := func(name string) uint64 {
+		_, text, _ := bytes.Cut(status, []byte("\n"+name+":\t"))
+		text, _, _ = bytes.Cut(text, []byte("\n"))
+		n, _ := strconv.ParseUint(string(text), 16, 64)
+		return n
 	}
-	if !bytes.Contains(status, []byte("\nVmSize:")) {
+	own := field("SigPnd")
+	fatal := (own | field("ShdPnd")) &^ (harmless | field("SigBlk") | field("SigIgn") | field("SigCgt"))
+	if field("TracerPid") != 0 || field("CoreDumping") != 0 { // a debugger may drop them, and they end no dump
+		fatal &= sigKill
+	}
+	switch exits := !bytes.Contains(status, []byte("\nVmSize:")); {
+	case own&sigKill != 0, fatal != 0 && !exits:
+		return Killed
+	case fatal != 0:
+		return Dying
+	case exits:
 		return Exiting
 	}
 	return GoesOn

@@ -25,7 +25,7 @@ func TestLooks(t *testing.T) {
 
 func TestFate(t *testing.T) {
 	status := func(memory, pending string) string {
-		return "Name:\tSigPnd:\\nSigPnd:\t0100\nState:\tS (sleeping)\nGroups:\t1 2 3\n" + memory + "Threads:\t1\nSigQ:\t0/96364\nSigPnd:\t" + pending + "\nShdPnd:\t0000000000000100\n"
+		return "Name:\tSigPnd:\\nSigPnd:\t0100\nState:\tS (sleeping)\nGroups:\t1 2 3\n" + memory + "Threads:\t1\nSigQ:\t0/96364\nSigPnd:\t" + pending + "\nSigCgt:\t0000000000004200\n"
 	}
 	const memory = "VmPeak:\t    3060 kB\nVmSize:\t    3060 kB\n"
 	for _, c := range []struct {

@@ -25,6 +25,10 @@ import (
 // request is given up: its context ends, and when its handler does not return on that, since what
 // it waits for is not the request's own affair or its outcome is open, the kernel gets EINTR
 // and the handler goes on for nobody.
+//
+// The kernel sends no INTERRUPT for read-ahead and asynchronous direct I/O, though programs wait for those, too. So the
+// thread of each READ and direct WRITE that waits for long is looked at as well. No other request is given up unasked:
+// the write-back of a mapping or a RELEASE must outlast the thread that it names.
 
 const (
 	lookEvery = 100 * time.Millisecond // between looks at those that were interrupted
@@ -32,6 +36,8 @@ const (
 	// told that by no INTERRUPT, before the program needs to wait no longer: the data is here, and
 	// will be written as that of any closed file.
 	exitPatience = 10
+	// backgroundRounds is at which of those rounds of looks a READ or WRITE is due that no INTERRUPT has named.
+	backgroundRounds = 10
 )
 
 // Calls knows the requests in work that wait for something. The zero value is ready for NewConn.
@@ -67,11 +73,13 @@ type Request struct {
 	cancel          <-chan struct{} // go-fuse's; closed by an INTERRUPT; nil: it is not with go-fuse
 
 	verdict atomic.Int32 // given once: last, or the look that finds the program killed
+	direct  atomic.Bool  // see WritesDirectly
 
 	// Guarded by waits.mu.
 	waiting     bool // in waits.m
 	interrupted bool
 	left        bool          // the kernel has an answer
+	rounds      int           // of looks, since it waits
 	exits       int           // looks that found the program ending
 	done        chan struct{} // nil: nobody has asked
 }
@@ -100,6 +108,12 @@ func (r *Request) Begin() {
 	defer w.mu.Unlock()
 	w.add(r)
 }
+
+// WritesDirectly marks a WRITE whose bytes are not in the page cache, and so may be given up with their program.
+func (r *Request) WritesDirectly() { r.direct.Store(true) }
+
+// background reports whether the request may be given up without an INTERRUPT.
+func (r *Request) background() bool { return r.opcode == abi.OpRead || r.direct.Load() }
 
 // Waits is client.Caller's.
 func (r *Request) Waits() {
@@ -261,7 +275,15 @@ func (w *Calls) note(r *Request) {
 }
 
 // watched says whether a request's thread is to be looked at from time to time. mu is held.
-func (r *Request) watched() bool { return r.Thread != 0 && !r.left && (r.interrupted || r.Flush) }
+func (r *Request) watched() bool {
+	return r.Thread != 0 && !r.left && (r.interrupted || r.Flush || r.opcode == abi.OpRead || r.opcode == abi.OpWrite)
+}
+
+// due counts a round of looks at a watched request, and says whether it is its turn. mu is held.
+func (r *Request) due() bool {
+	r.rounds++
+	return r.interrupted || r.Flush || r.background() && r.rounds%backgroundRounds == 0
+}
 
 // watch has a look taken at all that are watched, if r is. mu is held.
 func (w *Calls) watch(r *Request) {
@@ -276,7 +298,7 @@ func (w *Calls) lookAround() {
 	w.mu.Lock()
 	var list []*Request
 	for _, r := range w.m {
-		if r.watched() {
+		if r.watched() && r.due() {
 			list = append(list, r)
 		}
 	}
@@ -307,9 +329,9 @@ func (r *Request) doomed(fate proc.Fate) bool {
 	switch fate {
 	case proc.Killed:
 		return true
-	case proc.Exiting:
+	case proc.Exiting, proc.Dying:
 		r.exits++
-		return r.interrupted || r.exits > exitPatience
+		return r.interrupted || r.Flush && r.exits > exitPatience || r.background() && fate == proc.Dying
 	}
 	return false
 }

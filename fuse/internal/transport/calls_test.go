@@ -13,6 +13,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/timeout"
@@ -255,5 +256,33 @@ func TestInterruptOfHot(t *testing.T) {
 		if f.calls.Over(2); f.calls.interruptHot(2) || f.calls.some.Load() {
 			t.Error("it is still known when it is over")
 		}
+	}
+}
+
+// No INTERRUPT comes for asynchronous I/O. That of a program which ends of itself goes on, as does all write-back.
+func TestBackgroundRequestsOfTheKilled(t *testing.T) {
+	f := newWaits()
+	want := map[*Request]bool{}
+	for _, fate := range []proc.Fate{proc.GoesOn, proc.Exiting, proc.Killed, proc.Dying} {
+		for _, kind := range []string{"read", "direct", "mapped"} {
+			r, _ := f.request(uint64(len(want)), uint32(fate)+1)
+			if r.opcode = abi.OpWrite; kind == "read" {
+				r.opcode = abi.OpRead
+			}
+			if r.Waits(); kind == "direct" {
+				r.WritesDirectly()
+			}
+			f.set(r.Thread, fate)
+			want[r] = kind != "mapped" && (fate == proc.Killed || fate == proc.Dying)
+		}
+	}
+	for range 2 * exitPatience * backgroundRounds {
+		f.calls.lookAround()
+	}
+	for r, ends := range want {
+		if over(r) != ends {
+			t.Errorf("request %d is given up: %v", r.Unique, !ends)
+		}
+		f.calls.Over(r.Unique)
 	}
 }
