@@ -16,8 +16,8 @@ n.caps.Use(inode.W)
 `}, overtakenCalls},
 	{mutation{"condition-copy-resized", "copy_file_range shares more or less than it reports", "client/share.go",
 		"Bytes: uint64(size),", ""}, overtakenCalls},
-	{mutation{"condition-old-mode", "clearing sgid undoes another mount's chmod", "wire/file.go",
-		"		c.Bool(&m.ClearIDs)\n", ""}, overtakenCalls},
+	{mutation{"condition-old-mode", "clearing sgid undoes another mount's chmod", "client/attrs.go",
+		"	set.Ino = ino\n", "set.Ino, set.ClearIDs = ino, false\n"}, overtakenCalls},
 	{mutation{"condition-not-applied", "the master decides by a state that lacks a logged change", "master/change.go",
 		"	l.conflicts.Log(&c.claim)\n", ""}, pipelined},
 }
