@@ -11,7 +11,7 @@
 //	                  resized.go
 //	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go cached.go shed.go
 //	names             names.go dir.go dircache.go statahead.go series.go make.go link.go remove.go rename.go trash.go
-//	                  snapdir.go namelock.go
+//	                  snapdir.go namelock.go whiteout.go
 //	async operations  early.go await.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go
