@@ -19,7 +19,7 @@ import (
 // Pages that were changed through a mapping (WRITE_CACHE) have their place, and come with the flags of any open file.
 // Sync is only for what goes around the page cache: for the rest the kernel sends an FSYNC of its own.
 func (f *fileSystem) write(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte) (at int64, written uint32, code gofuse.Status) {
-	if in.WriteFlags&gofuse.WRITE_LOCKOWNER != 0 {
+	if isDirect(in) {
 		ctx.WritesDirectly()
 	}
 	w := client.WriteFlags{Kill: in.WriteFlags&gofuse.WRITE_KILL_SUIDGID != 0}
