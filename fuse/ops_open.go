@@ -122,7 +122,8 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 	}
 	switch unchecked := f.store.Mount.MapsAll && (grew || shrank); {
 	case flags&unix.O_TRUNC != 0:
-		h.open.Emptied(in.Pid)
+		h.emptying.Store(true)
+		h.open.BeginEmpty()
 	case inTrash || in.Opcode != abi.OpOpen || !unchecked && !h.open.MayEndBefore(int64(a.Size)):
 	case first && !unchecked:
 		q := f.inodes.Question(h.Ino, isize.Locked, in)
@@ -218,6 +219,9 @@ func (f *fileSystem) openExisting(
 	file, err := f.client.OpenFile(ctx, n.Attr.Ino, in.Flags&^unix.O_EXCL)
 	if err != nil {
 		return client.Node{}, nil, err
+	}
+	if in.Flags&unix.O_TRUNC != 0 {
+		n.Attr.Size, n.AttrTTL = 0, 0
 	}
 	return n, file, nil
 }

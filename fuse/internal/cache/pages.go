@@ -155,20 +155,12 @@ func (io *PageIO) Fetched(bytes int) bool {
 	return io.nextStep(io.Off+int64(bytes), true) == isize.Answer
 }
 
-// outdated says whether pages were dropped since the bytes of a READ were asked for: they may be older than what
-// dropped them.
-func (io *PageIO) outdated() bool {
-	io.open.mu.Lock()
-	defer io.open.mu.Unlock()
-	return io.drops != io.open.pages.drops
-}
-
 // nextStep returns that of a READ which has the bytes up to end. With peek, the caller takes none but Answer.
 func (io *PageIO) nextStep(end int64, peek bool) isize.Step {
 	o := io.open
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if io.drops != o.pages.drops {
+	if io.drops != o.pages.drops { // the bytes may be older than what has dropped pages
 		return isize.Reload
 	}
 	step, request := isize.Answer, io.size

@@ -120,9 +120,10 @@ func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
 
 func (n *Invalidator) revalidate(c *OwnCall, file self.File) error {
 	o := c.o
+	before := c.measure()
 	err := file.GetAttr()
-	if c.measure(); c.answered.Load() != nil {
-		if o.sizeNow().Clearing() {
+	if after := c.measure(); c.answered.Load() != nil {
+		if after < before || o.sizeNow().Outgrown() {
 			n.dropCached(context.Background(), o, WholeInode)
 		}
 		o.withoutRaise(func() { o.size.Revalidated(c.answered.Load()) })
@@ -191,7 +192,7 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 	o, size, progress := io.open, int64(isize.Max), time.Now()
 	refresh := n.startCall(o, isize.SetAttr, &io.asker)
 	last := refresh
-	lowered := func() bool { return o.sizeNow().Lowered(&io.size, end) || io.outdated() }
+	lowered := func() bool { return o.sizeNow().Lowered(&io.size, end) }
 	unreachable := func() bool { return last != refresh && last.over() && last.err != nil }
 	var done bool
 	poll(ctx, nil, math.MaxInt64, func() bool {
@@ -202,10 +203,11 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 		if o.sizeNow().Changing() || refresh.busy() {
 			progress = time.Now()
 		}
-		if (refresh.over() || time.Since(progress) > lockPatience) && !last.busy() {
-			if last != refresh && time.Since(progress) > nearPatience {
-				return true
-			}
+		switch waited := time.Since(progress); {
+		case !refresh.over() && waited < lockPatience, last.busy():
+		case waited > nearPatience && (last != refresh || size <= end):
+			return true
+		case size > end:
 			last = n.startCall(o, isize.Revalidation, &io.asker)
 		}
 		return false

@@ -98,8 +98,15 @@ func (q *Question) commit(a isize.Attr) (ok bool) {
 	return ok
 }
 
-// Emptied notes that the kernel is about to set the size to 0, for an O_TRUNC.
-func (o *Inode) Emptied(thread uint32) { o.withoutRaise(func() { o.size.Emptied(thread) }) }
+// BeginEmpty is isize.State's.
+func (o *Inode) BeginEmpty() { o.withoutRaise(o.size.BeginEmpty) }
+
+// EndEmpty is isize.State's.
+func (o *Inode) EndEmpty() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.size.EndEmpty()
+}
 
 // MayHoldMore says whether pages may have bytes past the kernel's size. The inode is nil if it is not open.
 func (o *Inode) MayHoldMore() bool { return o != nil && o.PageCached() && o.sizeNow().Disturbed() }

@@ -111,8 +111,7 @@ func (s *State) grow(r *Request, a Attr) Step {
 		return Wait
 	case s.mayLack(r) && r.first(Drop):
 		return Drop
-	case (s.dropped > 0 || s.pending.drops) && r.first(Drain):
-		s.dropped = max(s.dropped, 1)
+	case s.Undrained() > 0 && r.first(Drain):
 		return Drain
 	case r.kind == Truncate && r.reloads == 0:
 		return s.answer(r, a)
@@ -168,6 +167,9 @@ func (s *State) Commit(r *Request, a Attr) Step {
 
 // Clearing says whether a Revalidate may yet clear the page in which its size ends.
 func (s *State) Clearing() bool { return s.clearing > 0 }
+
+// Outgrown says whether a change has raised the size meanwhile.
+func (s *State) Outgrown() bool { return s.outgrown }
 
 // Revalidated notes that a Revalidate has returned, and that the page which it has cleared is dropped.
 func (s *State) Revalidated(r *Request) {
