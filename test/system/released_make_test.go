@@ -31,7 +31,7 @@ mkdir -p gone/inner; echo kept > gone/file; ln gone/file gone/inner/other; echo 
 	gone := inTrash + c.listingOf("gone")
 	c.tools(`rm -r gone
 varve snapshot rewritten empty/snapshot; echo changed | dd of=empty/snapshot bs=4096 seek=2 conv=notrunc,fsync status=none`)
-	trash := c.fillImageAndChangelog(start(t, releasedArgs...))
+	trash := c.fillImageAndChangelog(start(t, farArgs...))
 	late := filepath.Join(c.mnt, "made while the master was away")
 	open, err := os.OpenFile(filepath.Join(c.mnt, "open when it was killed"), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *cluster) fillImageAndChangelog(far *cluster) *releasedTrash {
 		in("trash/"+where, removeEarly)
 	}
 	in("set/image", "id=2001"+fillSettings)
-	c.tools(c.inSnaps("image", far) + fillSnaps)
+	c.tools(c.inSnaps("image", far) + fillSnaps + fillTenant)
 	c.tools(`touch filler; varve trashtime set 0 filler; head -c 24M /dev/zero > filler; sync filler; rm filler`)
 	c.until(time.Minute, "the chunkserver has written a checkpoint", func() bool {
 		found, _ := filepath.Glob(filepath.Join(c.Dir, "chunkd1/checkpoint-*"))
@@ -108,7 +108,7 @@ func (c *cluster) fillImageAndChangelog(far *cluster) *releasedTrash {
 	c.down()
 	c.up()
 	in("set/changelog", "id=2002"+fillSettings)
-	c.tools(c.inSnaps("changelog", far) + fillSnaps)
+	c.tools(c.inSnaps("changelog", far) + fillSnaps + fillTenant)
 	far.down()
 	c.sh("cp -a " + far.Dir + " " + filepath.Join(c.Dir, farSite))
 	far.up() // for what ends the test

@@ -15,14 +15,14 @@ func TestReleasedSnaps(t *testing.T) {
 		}
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			c := openReleased(t, name)
-			far := newCluster(t, releasedArgs...)
+			far := newCluster(t, farArgs...)
 			c.sh(fmt.Sprintf("cp -a %s/%s/. %s", c.Dir, farSite, far.Dir))
 			c.tools(c.inSnaps("image", far) + checkSnaps + c.inSnaps("changelog", far) + checkSnaps)
 			c.down() // this version writes an image
 			c.up()
 			far.up()
 			for _, where := range []string{"image", "changelog"} {
-				c.tools(c.inSnaps(where, far) + checkSnaps + "local=" + t.TempDir() + continueSnaps)
+				c.tools(c.inSnaps(where, far) + checkSnaps + "local=" + t.TempDir() + continueSnaps + checkTenant)
 			}
 		})
 	}
@@ -30,6 +30,9 @@ func TestReleasedSnaps(t *testing.T) {
 
 // farSite is the directory, within that of a stored cluster, of the one from which its mirrors pull.
 const farSite = "far"
+
+// farArgs give its store the segments and containers of a large disk.
+var farArgs = []string{"--servers", "1", "--goal", "1", "--limit", "4GiB"}
 
 // inSnaps begins a script that works on the snapshots of the image or the changelog.
 func (c *cluster) inSnaps(where string, far *cluster) string {
@@ -70,4 +73,21 @@ echo three >> $far/linked; varve client rotate site-$where --out $local/credenti
 keyed mirror set pulled --from $local/credential; keyed mirror sync pulled; keyed mirror verify pulled
 diff <(tree source) <(tree received); diff <(tree $far) <(tree pulled)
 varve snap restore source one; cmp source/dir/changed source/.snapshot/one/linked
+`
+
+// fillTenant makes a credential with limits that follows another one, and a snapshot with a quota and a mirror in it.
+const fillTenant = `
+mkdir -p tenant/limited; varve quota set --inodes 55 tenant/limited; keyed receive "$PWD/tenant/mirror" one.varve
+keyed client add left-$where --path /snaps/$where/tenant --out left.credential; varve snap create tenant above
+keyed client revoke left-$where
+keyed client add next-$where --path /snaps/$where/tenant --read-limit 7MB/s --ops-limit 4321 --out next.credential
+rmdir tenant/limited; sync . *.credential
+`
+
+// checkTenant passes releases before 0.5.0 by.
+const checkTenant = `
+[ -e tenant ] || exit 0
+keyed client list | grep next-$where | grep -E '4,?321'
+tree tenant/.snapshot/above/mirror | diff one.txt -
+varve snap restore tenant above limited; varve quota get --json tenant/limited | grep -w 55
 `

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
 )
 
@@ -42,11 +45,12 @@ func newTakeoverFrom(t *testing.T, first string) *takeover {
 	return c
 }
 
-// bothWays runs a test for a reload, also from each release that has one, and for a crash.
+// bothWays runs a test for a reload, also from the last release (in a soak: from each that has one), and for a crash.
 func bothWays(t *testing.T, test func(c *takeover, replace func(), crashes bool)) {
 	t.Run("reload", func(t *testing.T) { c := newTakeover(t); test(c, c.reload, false) })
 	t.Run("crash", func(t *testing.T) { c := newTakeover(t); test(c, c.crash, true) })
-	for release := range testbed.Releases {
+	all := slices.Sorted(maps.Keys(testbed.Releases))
+	for _, release := range all[seeds.Count(len(all)-1, 0):] {
 		if release >= "0.4.0" {
 			t.Run("reload from "+release, func(t *testing.T) {
 				_, old := testbed.Released(t, release)
