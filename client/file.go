@@ -125,7 +125,7 @@ func (n *node) open(flags uint32) *File {
 func (n *node) newFile(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep, cursor: lossCursor{seq: n.loss.seq}}
 	f.late = (n.orphan || n.inTrash()) && !n.keptOpen()
-	n.opening()
+	n.epoch.opening(n.opens == 0, n.known && !n.caps.Shared())
 	n.opens++
 	n.askedFor()
 	n.files.add(f)
@@ -240,6 +240,9 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		urgent = f.n.beginPart(flags.PartOf)
 		defer f.n.endPart()
 	}
+	if f.outlived(flags) {
+		return 0, ErrEpoch
+	}
 	if err := f.memory.wait(ctx); err != nil {
 		return 0, err
 	}
@@ -285,6 +288,7 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 		*flags.Where = off
 	}
 	f.used = true
+	n.epoch.wrote()
 	if flags.More && len(p) > 0 {
 		f.split.begin(n)
 	}

@@ -19,8 +19,8 @@ type node struct {
 	pins    atomic.Int32 // from 0 to 1 only under table.mu
 	granted atomic.Bool  // the mount or its kernel has ever had a capability on it
 
-	linking atomic.Int32  // calls of Link for it that are under way
-	epoch   atomic.Uint32 // see File.Epoch; changed under mu
+	linking atomic.Int32 // calls of Link for it that are under way
+	epoch   epoch
 
 	lru.Links[node] // guarded by table.mu
 

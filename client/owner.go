@@ -103,6 +103,9 @@ func (n nodeOwner) Learned(changed bool) {
 func (n nodeOwner) Recounted() { n.tellAttr() }
 
 func (n nodeOwner) Revoking(it *fileproto.Revocation) {
+	if it.Gone&inode.R != 0 {
+		n.epoch.revoking()
+	}
 	n.paged = n.paged && n.caps.Revocations() > 1 || n.data != nil || n.dir == nil && !n.known
 	switch {
 	case n.dir == nil:
@@ -115,7 +118,7 @@ func (n nodeOwner) Revoking(it *fileproto.Revocation) {
 }
 
 func (n nodeOwner) Forget() {
-	n.epoch.Add(1)
+	n.epoch.lost()
 	n.dropR()
 }
 

@@ -114,7 +114,7 @@ func (f *File) enterToWrite(
 		switch {
 		case flags.Mapped: // a truncation may have overtaken the pages
 			size = int(min(max(int64(n.attr.Size)-off, 0), int64(size)))
-		case flags.Epoch != 0 && flags.Epoch != f.Epoch():
+		case f.outlived(flags):
 			err = ErrEpoch
 		default:
 			err = f.writeFailure(ctx)

@@ -12,6 +12,7 @@
 //	abi        the kernel's numbers and layouts
 //	proc       what /proc tells of a calling thread
 //	retry      which threads repeat a system call after ESTALE
+//	rights     which modes and owners the kernel may have, and a second check by the current ones
 //	removers   which process removes a name, for the trash
 //
 // It keeps no truth of its own. A node id is an inode number (the mount's root is node 1 whatever directory it shows),

@@ -2,6 +2,10 @@ package fuse
 
 import (
 	"errors"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -78,14 +82,26 @@ func (f *fileSystem) appendPart(
 	if h.split.Store(nil); likelyCut {
 		h.split.Store(new(time.Now()))
 	}
-	if w.Where = &call.at; f.barriers.work(in.NodeId) {
+	switch w.Where = &call.at; {
+	case isDirect(in) && size < requestPages(): // it is the last part
+	case f.barriers.work(in.NodeId):
 		w.PartOf = call
-	} else {
+	default:
 		w.More = likelyCut
 	}
 	written, err = writePieces(ctx, h, in, data, w)
 	return call.at, written, err
 }
+
+// requestPages is after how many pages the kernel ends a request. Each buffer of a direct write takes one at least.
+var requestPages = sync.OnceValue(func() int64 {
+	pages := abi.MaxRequest / cache.PageSize
+	text, _ := os.ReadFile("/proc/sys/fs/fuse/max_pages_limit")
+	if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
+		return min(pages, limit)
+	}
+	return pages
+})
 
 // endAppend tells the client of a request for which the kernel holds the inode's lock. No append is under way then,
 // and no barrier can pass.

@@ -65,6 +65,9 @@ func tryAll(ctx context.Context, list []aimed, files map[string]string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	if err := os.Chmod(dir, 0o755); err != nil { // tests reach their mounts below it as other users
+		return err
+	}
 	t, err := newTester(dir, files)
 	if err != nil {
 		return err
