@@ -59,14 +59,17 @@ const (
 	OldSize Trait = 1 << iota
 	// Halves marks a call with 512 buffers. FUSE has up to 256 in a request, so each half may be seen on its own.
 	Halves
-	Direct   // it has O_DIRECT
-	Durable  // its bytes are synced when it returns
-	Quota    // it needs a file below a directory with a quota of QuotaLength
-	ByFcntl  // its flags were changed after open
-	useAIO   // it needs what not every kernel or user has, as do the following
-	useRing  //
-	noAppend //
-	asRoot   //
+	Direct  // it has O_DIRECT
+	Durable // its bytes are synced when it returns
+	Quota   // it needs a file below a directory with a quota of QuotaLength
+	ByFcntl // its flags were changed after open
+	mapsShared
+
+	// What not every kernel or user has.
+	useAIO
+	useRing
+	noAppend
+	asRoot
 )
 
 // QuotaLength is the limit on the sum of lengths that rows with Quota exceed.

@@ -68,6 +68,16 @@ func (s Selection) Without(t Trait) Selection {
 	return s.Where(func(r *Row) bool { return !r.Has(t) })
 }
 
+// ForDirectIO selects the rows for a mount with direct_io. Linux allows it shared mappings from 6.6 on.
+func (s Selection) ForDirectIO() Selection {
+	var major, minor int
+	release, _ := os.ReadFile("/proc/sys/kernel/osrelease") // else all rows are tried
+	if _, err := fmt.Sscanf(string(release), "%d.%d", &major, &minor); err == nil && (major < 6 || major == 6 && minor < 6) {
+		return s.Without(mapsShared)
+	}
+	return s
+}
+
 // Of selects the rows with one of the effects.
 func (s Selection) Of(effects ...Effect) Selection {
 	return s.Where(func(r *Row) bool { return slices.Contains(effects, r.Effect) })

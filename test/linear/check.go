@@ -53,9 +53,9 @@ func tornAppend(calls []call) error {
 	return nil
 }
 
-// meetsTruncation says whether c is a stat for which the kernel may have put its own size into the mount's answer.
+// meetsTruncation says whether c is a stat of 0.4.0 for which the kernel may have put its own size into the mount's answer.
 func (h History) meetsTruncation(c call) bool {
-	return c.kind == stat && slices.ContainsFunc(h.calls, func(met call) bool { return met.kind == truncate && c.meets(met) })
+	return c.kind == stat && c.released && slices.ContainsFunc(h.calls, func(met call) bool { return met.kind == truncate && c.meets(met) })
 }
 
 // bounded makes two calls of a question for the size whose answer is the end of a write that it has met, if it has also
@@ -69,9 +69,7 @@ func bounded(calls []call) []call {
 		if asks && met(func(n int) bool { return n == c.at }) && met(func(n int) bool { return n > c.at }) {
 			lower := c
 			calls[i].kind, lower.kind = atMost, atLeast
-			if c.kind == stat || !slices.ContainsFunc(calls, func(o call) bool { return o.kind == truncate }) {
-				calls = append(calls, lower) // else it may go by the size before a truncation
-			}
+			calls = append(calls, lower)
 		}
 	}
 	return calls

@@ -15,9 +15,10 @@
 // any size of that time. A call with 512 buffers is two operations, but the halves of an append must be adjacent. A store
 // into a mapping runs beside reads only. Whether another user may open the file is a register.
 //
-// The model has the exceptions of docs/reference/guarantees.md. Once the file was shortened, SEEK_END and calls that do
-// not ask for the size may go by a larger one. A stat during a truncation on the same mount is not judged. And a size that
-// is asked for during several writes may be the end of one that another has passed. Besides, a mount of 0.4.0 may go by
-// a smaller size, behind which its kernel clears the page; it gets a single program and the common calls, since
-// otherwise it has further faults.
+// The model has the exceptions of docs/reference/guarantees.md. Where several mounts truncate, a read is repeated after
+// EINTR, and a mapping may fault. Once the file was shortened, calls that do not ask for the size may find zeros behind
+// the end. A size that is asked for during several writes may be the end of one that another has passed.
+//
+// A mount of 0.4.0 may go by a smaller size, behind which its kernel clears the page, and after a truncation by a larger
+// one. It gets a single program and the common calls, since otherwise it has further faults.
 package linear

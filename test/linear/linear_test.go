@@ -53,7 +53,7 @@ func TestVerdicts(t *testing.T) {
 		"zeros behind a new end":     {false, []call{cut, at(12, 1, call{kind: read, at: 1})}},
 		"old bytes behind a new end": {false, []call{cut, at(12, 1, call{kind: read, at: 1, mark: 2})}},
 		"stat of an old size":        {false, []call{cut, at(12, 1, call{kind: stat, at: 2})}},
-		"stat during a truncation":   {true, []call{cut, at(10, 0, call{kind: stat, at: 7})}},
+		"stat during a truncation":   {false, []call{cut, at(10, 0, call{kind: stat, at: 7})}},
 		"stat during one elsewhere":  {false, []call{cut, at(10, 1, call{kind: stat, at: 7})}},
 		"the end of a passed write":  {true, []call{far, nearer, {kind: stat, at: 4, mount: 2, begun: 9, end: 20}}},
 		"the same after the writes":  {false, []call{far, nearer, at(20, 2, call{kind: stat, at: 4})}},

@@ -180,7 +180,7 @@ func (s state) step(c call) (ok bool, next state) {
 	case readDirect:
 		return c.mark == s.record(c.at) && (!c.last || c.at == size-1), s
 	case stat, seekEnd:
-		return c.at == size || c.kind == seekEnd && s.shortened && c.at > size || c.released && c.at < size, s
+		return c.at == size || c.released && (c.at < size || c.kind == seekEnd && s.shortened), s
 	case atLeast:
 		return size >= c.at, s
 	case atMost:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/test/calls"
@@ -185,6 +186,10 @@ func (p *program) write(r *calls.Row) error {
 func (p *program) read(r *calls.Row, at, records int) error {
 	stores := p.storing.Load()
 	got, err := p.doRow(r, calls.Args{Off: p.offset(at), N: int64(records) * recordSize})
+	refusable := p.Truncations && !p.alone // see the package comment
+	if refusable && !p.Exact && errors.Is(err, syscall.EINTR) {
+		return p.read(r, at, records)
+	}
 	n := len(got.Data)
 	if r.Effect == calls.Load { // a truncation can take the page away at any byte
 		n -= n % recordSize
@@ -196,7 +201,7 @@ func (p *program) read(r *calls.Row, at, records int) error {
 	if (p.Exact || r.Has(calls.Direct) && !r.Has(calls.ByFcntl)) && !r.Has(calls.OldSize|calls.Halves) {
 		c.kind = readDirect
 	}
-	if short && (n == 0 || c.kind == read) {
+	if short && (n == 0 || c.kind == read) && !(refusable && r.Effect == calls.Load) {
 		p.note(c)
 	}
 	if n == 0 {

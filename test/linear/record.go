@@ -88,6 +88,7 @@ const callsEach = 14
 // scene is what the programs of a history share.
 type scene struct {
 	Mix
+	alone bool // there is one mount
 	begun time.Time
 	files map[uint64]mark // those that are renamed, by inode
 
@@ -97,7 +98,7 @@ type scene struct {
 
 // Record makes a directory, and runs two programs in it on each mount.
 func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uint64) (History, error) {
-	s := &scene{Mix: mix, begun: time.Now(), files: map[uint64]mark{}}
+	s := &scene{Mix: mix, alone: len(mounts) == 1, begun: time.Now(), files: map[uint64]mark{}}
 	start, err := s.prepare(filepath.Join(mounts[0].Dir, name))
 	if mix.Limit == nil {
 		rows = rows.Without(calls.Quota)
@@ -116,6 +117,9 @@ func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uin
 			p := &program{
 				scene: s, dir: filepath.Join(m.Dir, name), mount: i, Mount: m, rows: sample,
 				marks: mark(len(programs) * 2 * callsEach), random: rand.New(rand.NewPCG(seed, uint64(len(programs)))),
+			}
+			if m.Exact {
+				p.rows = sample.ForDirectIO()
 			}
 			if m.Released {
 				p.rows = rows.Where(suitsRelease)

@@ -56,7 +56,7 @@ func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, lo
 	}
 	mixes := []linear.Mix{{Parallel: true, Make: clone}, {Parallel: true, Truncations: true, Make: clone}}
 
-	check := newHistoryCheck(t, seed, mixes)
+	check := c.newHistoryCheck(seed, mixes)
 	var histories sync.WaitGroup
 	var over atomic.Bool
 	random := rand.New(rand.NewPCG(seed, 0))

@@ -30,14 +30,14 @@ func testLinearizable(t *testing.T, seed uint64) {
 	c := start(t, "--ha")
 	mount := func(t *testing.T, m linear.Mount, args ...string) linear.Mount {
 		c := &cluster{Cluster: c.Cluster, t: t}
-		m.Dir = filepath.Join(t.TempDir(), "mnt"+filepath.Base(t.TempDir())) // it names the log
+		m.Dir = filepath.Join(t.TempDir(), fmt.Sprint(len(c.Processes("mount")))) // it names the log
 		c.must(c.Mount(nil, m.Dir, args...))
 		t.Cleanup(func() { c.unmount(m.Dir) })
 		return m
 	}
 	metrics := ports.Free(t)
 	mounts := []linear.Mount{{Dir: c.mnt}, mount(t, linear.Mount{}, "--http", metrics), mount(t, linear.Mount{}), mount(t, linear.Mount{})}
-	check := newHistoryCheck(t, seed, linearMixes(long > 0))
+	check := c.newHistoryCheck(seed, linearMixes(long > 0))
 	forLong := func(t *testing.T, mounts ...linear.Mount) {
 		begun := time.Now()
 		check.run(t, mounts, func() bool { return time.Since(begun) < long })
@@ -102,19 +102,21 @@ func linearMixes(long bool) []linear.Mix {
 
 // historyCheck records and checks the histories of a test, and logs at its end how often each row has run.
 type historyCheck struct {
-	rows  calls.Selection
-	mixes []linear.Mix
-	seed  uint64 // of the last history
+	cluster *testbed.Cluster
+	rows    calls.Selection
+	mixes   []linear.Mix
+	seed    uint64 // of the last history
 }
 
-func newHistoryCheck(t *testing.T, seed uint64, mixes []linear.Mix) *historyCheck {
+func (c *cluster) newHistoryCheck(seed uint64, mixes []linear.Mix) *historyCheck {
+	t := c.t
 	rows, err := calls.Select(os.Getenv("VARVE_ROWS"), os.Getenv("VARVE_SKIP_ROWS"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows = linear.Rows(rows)
 	t.Cleanup(func() { t.Log(rows.Counts()) })
-	return &historyCheck{rows, mixes, seed}
+	return &historyCheck{c.Cluster, rows, mixes, seed}
 }
 
 // run decides one history of each mix, and then goes on while more are wanted. An undecided one is replaced by another of
@@ -123,7 +125,7 @@ func (c *historyCheck) run(t *testing.T, mounts []linear.Mount, more func() bool
 	decided, undecided := 0, 0
 	for !t.Failed() && (decided < len(c.mixes) || more()) {
 		c.seed++
-		h, err := linear.Record(mounts, fmt.Sprint(c.seed), c.rows, c.mixes[decided%len(c.mixes)], c.seed)
+		h, err := c.record(mounts, c.mixes[decided%len(c.mixes)])
 		if err == nil {
 			err = h.Check(time.Duration(seeds.Count(1, 5)) * time.Second)
 		}
@@ -136,6 +138,27 @@ func (c *historyCheck) run(t *testing.T, mounts []linear.Mount, more func() bool
 		}
 	}
 	t.Logf("%d histories were decided, and %d were not", decided, undecided)
+}
+
+// record ends a history that hangs by killing the mounts, and keeps their logs with all goroutines.
+func (c *historyCheck) record(mounts []linear.Mount, mix linear.Mix) (linear.History, error) {
+	hang := make(chan error, 1)
+	watch := time.AfterFunc(process.Patience, func() {
+		for _, pid := range c.cluster.Processes("mount") {
+			_ = syscall.Kill(pid, syscall.SIGQUIT) // it may have ended
+		}
+		time.Sleep(5 * time.Second) // for their logs
+		kept, err := (*lan.Host)(nil).Run("sh", "-c", `to=$(mktemp -dp /var/tmp) && cp "$0"/*.log "$to" && echo "$to"`, c.cluster.Dir)
+		for _, m := range mounts {
+			_ = syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH) // it may be gone
+		}
+		hang <- errors.Join(fmt.Errorf("HANGS for %v; the logs are in %s", process.Patience, kept), err)
+	})
+	h, err := linear.Record(mounts, fmt.Sprint(c.seed), c.rows, mix, c.seed)
+	if !watch.Stop() {
+		err = errors.Join(<-hang, err)
+	}
+	return h, err
 }
 
 // TestTailBesideStat follows logs of two other mounts with tail, while another program on its mount looks at them.

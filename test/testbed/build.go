@@ -49,7 +49,7 @@ func install(dir string) error {
 	to := filepath.Join(dir, "varve")
 	in, args := Source, []string{"sh", "-c", `make -s build BIN=bin/varve && install bin/varve "$0"`, to}
 	if Program() != "" {
-		in, args = ".", []string{"install", Program(), to}
+		in, args = ".", []string{"sh", "-c", `cp "$0" "$1" && chmod 755 "$1"`, Program(), to} // test/vm has no install
 	}
 	err := runLocked(in, args...)
 	return errors.Join(err, os.Chmod(dir, 0o755), os.Setenv(programVariable, to), os.Setenv(copyVariable, dir))

@@ -123,6 +123,9 @@ func (f *file) choose() model.Step {
 		rows = f.a.rows.Where(func(r *calls.Row) bool { return r.Has(calls.Direct) })
 	}
 	s.Row = rows.Draw(f.random, calls.Effect(s.Op))
+	if s.Row == nil && (s.Op == model.Store || s.Op == model.Load || s.Op == model.Fail) { // no later step depends on it
+		return model.Step{Op: model.Stat, On: s.On}
+	}
 	return s
 }
 

@@ -159,6 +159,9 @@ func (o options) selectRows() (calls.Selection, error) {
 	if fs := new(unix.Statfs_t); len(o.dirs) > 0 && unix.Statfs(o.dirs[0], fs) == nil && fs.Type != unix.FUSE_SUPER_MAGIC {
 		rows = rows.Without(calls.Direct)
 	}
+	if slices.Contains(list(o.mountOptions), "direct_io") {
+		rows = rows.ForDirectIO()
+	}
 	return rows, err
 }
 

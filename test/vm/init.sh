@@ -2,7 +2,7 @@
 # The first process of the virtual machine that run.sh starts.
 /bin/busybox --install -s /bin
 export PATH=/usr/sbin:/bin GOMAXPROCS=2 VARVE_VM=1
-mkdir -p /proc /sys /dev /tmp /run /var/lib/nfs/sm /var/lib/nfs/sm.bak /var/lib/nfs/v4recovery /var/lib/nfs/rpc_pipefs
+mkdir -p /proc /sys /dev /tmp /var/tmp /run /var/lib/nfs/sm /var/lib/nfs/sm.bak /var/lib/nfs/v4recovery /var/lib/nfs/rpc_pipefs
 ln -s /run /var/run
 ln -s /proc/self/mounts /etc/mtab
 mount -t proc proc /proc
