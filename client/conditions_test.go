@@ -74,6 +74,38 @@ func TestCallOvertakenAllocate(t *testing.T) {
 	}
 }
 
+// Another mount asks for W while fallocate looks at the size, and so gets it as soon as that lets go.
+func TestCallOvertakenAllocateUnderRevocation(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	a, b := cl.connect(nil), cl.connect(nil)
+	limit(t, a, a.Root(), "dir", 0, map[string]uint64{"length": 1 << 40}) // so that it asks the master under W
+	g := create(t, b, "f")
+	write(t, g, []byte("a"), 0)
+	f := open(t, a, "f")
+	is := func(state func(inode.Rights) bool) bool {
+		if !f.n.mu.TryLock() {
+			return false
+		}
+		defer f.n.mu.Unlock()
+		return state(inode.W)
+	}
+	var other sync.WaitGroup
+	begin := sync.OnceFunc(func() {
+		other.Go(func() { write(t, g, []byte("kept"), 200) })
+		eventually(t, "W is being revoked", func() bool { return is(f.n.caps.Revoking) })
+	})
+	noError(t, f.Allocate(pausing{bg, func() {
+		if is(f.n.caps.Used) {
+			begin()
+		}
+	}}, 0, 0, 100))
+	other.Wait()
+	if got := string(read(t, f, 200, 9)); got != "kept" {
+		t.Errorf("the other mount's bytes are %q", got)
+	}
+	noError(t, f.Close(), g.Close())
+}
+
 func TestCallOvertakenCopy(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	a, b := cl.connect(nil), cl.connect(nil)
