@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/anishathalye/porcupine"
 )
 
 // ErrUndecided says that the checker has run out of time.
@@ -31,13 +28,14 @@ func (h History) Check(patience time.Duration) error {
 	for about := range subjects {
 		part := slices.DeleteFunc(slices.Clone(all), func(c call) bool { return c.kind.subject() != about || h.meetsTruncation(c) })
 		part = bounded(part)
-		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.begun, b.begun) })
-		ops := essential(operations(part))
-		switch result, info := porcupine.CheckOperationsVerbose(h.model(), ops, patience); result {
-		case porcupine.Unknown:
+		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.end, b.end) }) // the likeliest order
+		s := search{ops: operations(part), deadline: time.Now().Add(patience), visited: map[position]bool{}}
+		switch {
+		case s.completes(h.start, make([]byte, len(part)), nil):
+		case s.late:
 			undecided = ErrUndecided
-		case porcupine.Illegal:
-			return errors.New(h.explain(part, ops, info.PartialLinearizations()[0]))
+		default:
+			return errors.New(h.explain(part, s.longest))
 		}
 	}
 	return undecided
@@ -97,22 +95,13 @@ func located(calls []call) []call {
 	return calls
 }
 
-func (h History) model() porcupine.Model {
-	seed := maphash.MakeSeed()
-	return porcupine.Model{
-		Hash: func(s any) uint64 { return maphash.Comparable(seed, s.(state)) },
-		Init: func() any { return h.start },
-		Step: func(s, c, _ any) (bool, any) { return s.(state).step(c.(call)) },
-	}
-}
-
 // operations extends each cached call over the changes of its own mount that it has met.
-func operations(calls []call) (ops []porcupine.Operation) {
+func operations(calls []call) (ops []operation) {
 	for _, c := range calls {
-		op := porcupine.Operation{Input: c, Call: c.begun, Return: c.end}
+		op := operation{c, c.begun, c.end}
 		for _, met := range calls {
 			if c.kind.cached() && met.kind.changes() && c.meets(met) {
-				op.Call, op.Return = min(op.Call, met.begun), max(op.Return, met.end)
+				op.from, op.until = min(op.from, met.begun), max(op.until, met.end)
 			}
 		}
 		ops = append(ops, op)
@@ -120,44 +109,17 @@ func operations(calls []call) (ops []porcupine.Operation) {
 	return ops
 }
 
-// essential leaves out the calls that any order of the others has a place for: those without a result or an effect, and
-// those that have seen the same as another within their time. Each call at the same time doubles the search.
-func essential(all []porcupine.Operation) (ops []porcupine.Operation) {
-	seen := func(op porcupine.Operation) call {
-		c := op.Input.(call)
-		c.row, c.mount, c.begun, c.end = "", 0, 0, 0
-		return c
-	}
-	slices.SortStableFunc(all, func(a, b porcupine.Operation) int { return cmp.Compare(a.Return-a.Call, b.Return-b.Call) })
-	for _, op := range all {
-		c := seen(op)
-		implies := func(o porcupine.Operation) bool { return op.Call <= o.Call && o.Return <= op.Return && seen(o) == c }
-		if c.kind.changes() || c.kind != keep && c.kind != fail && !slices.ContainsFunc(ops, implies) {
-			ops = append(ops, op)
-		}
-	}
-	return ops
-}
-
-// explain lists the calls, with their places in the longest of the orders that the checker has found; "?" for none.
-func (h History) explain(calls []call, ops []porcupine.Operation, orders [][]int) string {
-	var longest []int
-	if len(orders) > 0 {
-		longest = slices.MaxFunc(orders, func(a, b []int) int { return len(a) - len(b) })
-	}
-	places, s := map[call]string{}, h.start
-	for _, op := range ops {
-		places[op.Input.(call)] = "?"
-	}
+// explain lists the calls, with their places in the longest of the orders that the search has found; "?" for none.
+func (h History) explain(calls []call, longest []int) string {
+	places, s := slices.Repeat([]string{"?"}, len(calls)), h.start
 	for place, i := range longest {
-		c := ops[i].Input.(call)
-		_, s = s.step(c)
-		places[c] = fmt.Sprint(place + 1)
+		_, s = s.step(calls[i])
+		places[i] = fmt.Sprint(place + 1)
 	}
 	var text strings.Builder
 	fmt.Fprintf(&text, "not linearizable: no call can follow number %d, with %v\n", len(longest), s)
-	for _, c := range calls {
-		fmt.Fprintf(&text, "%4s %8d..%-8d µs  mount %d  %-32v %s\n", places[c], c.begun/1e3, c.end/1e3, c.mount, c, c.row)
+	for i, c := range calls {
+		fmt.Fprintf(&text, "%4s %8d..%-8d µs  mount %d  %-32v %s\n", places[i], c.begun/1e3, c.end/1e3, c.mount, c, c.row)
 	}
 	return text.String()
 }

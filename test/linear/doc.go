@@ -1,4 +1,4 @@
-// Package linear makes calls on one file and a few names through several mounts at once, and checks with porcupine that
+// Package linear makes calls on one file and a few names through several mounts at once, and checks that
 // the history is linearizable. The calls on the file are rows of test/calls. Tests of real mounts call it. It has no
 // state but that of a history, with one lock.
 //

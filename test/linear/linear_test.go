@@ -74,7 +74,7 @@ func TestVerdicts(t *testing.T) {
 		}},
 	} {
 		h := History{start: state{records: "\x01\x02", names: directory{1}}, calls: c.calls}
-		if err := h.Check(0); (err == nil) != c.legal {
+		if err := h.Check(time.Hour); (err == nil) != c.legal {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -1,0 +1,92 @@
+package linear
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// operation is a call, with the time within which it must take effect.
+type operation struct {
+	call
+	from, until int64
+}
+
+// search looks for an order of operations, depth first. It branches only on changes, and gives an order up as soon as that
+// destroys a record that a read has yet to find. A general checker can do neither, and leaves many histories undecided.
+type search struct {
+	ops      []operation
+	deadline time.Time
+	late     bool
+	visited  map[position]bool
+	longest  []int // of the orders so far
+}
+
+// position is a state, with a byte for each operation that says whether it has taken effect.
+type position struct {
+	state
+	done string
+}
+
+// completes reports whether an order can be continued to the end. It may change done.
+func (s *search) completes(now state, done []byte, order []int) bool {
+	for before := -1; before < len(order); { // an observation that fits now loses nothing by being next
+		before = len(order)
+		for _, i := range s.candidates(done) {
+			if s.ops[i].kind.changes() {
+				continue
+			}
+			if fits, _ := now.step(s.ops[i].call); fits {
+				done[i], order = 1, append(order, i)
+			}
+		}
+	}
+	if len(order) > len(s.longest) {
+		s.longest = slices.Clone(order)
+	}
+	if len(order) == len(s.ops) {
+		return true
+	}
+	here := position{now, string(done)}
+	if s.late = time.Now().After(s.deadline); s.late || s.visited[here] {
+		return false
+	}
+	s.visited[here] = true
+	for _, i := range s.candidates(done) {
+		if fits, next := now.step(s.ops[i].call); fits && !s.destroys(now, next, done) {
+			further := slices.Clone(done)
+			if further[i] = 1; s.completes(next, further, append(order, i)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// candidates lists the operations that need not wait for another.
+func (s *search) candidates(done []byte) (list []int) {
+	first := int64(math.MaxInt64)
+	for i := range s.ops {
+		if done[i] == 0 {
+			first = min(first, s.ops[i].until)
+		}
+	}
+	for i := range s.ops {
+		if done[i] == 0 && s.ops[i].from <= first {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// destroys reports whether a step removes a mark that is still to be read. No mark is written twice to one record.
+func (s *search) destroys(now, next state, done []byte) bool {
+	for i := range s.ops {
+		c := &s.ops[i]
+		if done[i] == 0 && (c.kind == read || c.kind == readDirect) && c.mark != hole && c.mark < unread &&
+			now.record(c.at) == c.mark && next.record(c.at) != c.mark {
+			return true
+		}
+	}
+	return false
+}
