@@ -21,6 +21,9 @@ import (
 // first is the first released version.
 const first = "0.1.0"
 
+// releasedRows are the common descriptors of test/calls. With others, and with some calls, releases have faults.
+const releasedRows = "/O_(RDWR|D?SYNC)$|/(pread|pwrite|mmap)/O_DIRECT$|^append/write/O_APPEND$|/(stat|truncate)$"
+
 // TestUpgrade upgrades each release, one machine after the other as docs/operating/upgrades.md says, while names and
 // files are changed through two mounts that go on with the old program, and files through a third that has the new one
 // from the start. So new mounts work on old servers, old mounts on new ones, and both on the same files. A fresh mount
@@ -77,9 +80,9 @@ func (a *arena) files(tester, version, mount, other string, seed uint64) (end fu
 		t.Fatal(err)
 	}
 	args := []string{"-for", "1h", "-files", fmt.Sprint(seeds.Count(1, 2)), "-seed", fmt.Sprint(seed)}
-	args = append(args, "-shared=", "-skip", `^fail/|aio|io_uring|-512|RWF_|F_SETFL|ACL`) // releases have faults there
+	args = append(args, "-shared=", "-rows", releasedRows, "-skip", "^fail|io_uring|aio|-512|RWF_|^read/(sendfile|copy)|xattr")
 	if version == first {
-		args = append(args, "-rows", "/p?(read|write)", "-only", "write,append,read,stat,fsync,fdatasync,close,pause")
+		args = append(args, "-rows", "/(pread|pwritev?)/O_(RDWR|DIRECT|D?SYNC)$", "-only", "write,append,read,stat,fsync,fdatasync,close,pause")
 	}
 	p := a.onClient("files-"+mount, exec.Command(tester, append(args, "/mnt/"+mount+dir, "/mnt/"+other+dir)...))
 	return func() error {

@@ -87,6 +87,15 @@ func (p *program) note(c call) {
 // near is a record near the end of the file.
 func (p *program) near() int { return max(p.size+2-p.random.IntN(7), 0) }
 
+// target is the record for a change.
+func (p *program) target() int {
+	if !p.Growing {
+		return p.near()
+	}
+	p.size = int(p.reached.Add(1))
+	return p.size
+}
+
 func (p *program) offset(record int) int64 { return p.base() + int64(record)*recordSize }
 
 func (p *program) nextRecord() []byte {
@@ -139,7 +148,7 @@ func (p *program) call(r *calls.Row) error {
 
 // change makes a call without data.
 func (p *program) change(r *calls.Row) error {
-	c := call{kind: kind(r.Effect), at: p.near()}
+	c := call{kind: kind(r.Effect), at: p.target()}
 	if r.Effect == calls.Empty {
 		c = call{kind: truncate}
 	}
@@ -168,7 +177,7 @@ func (p *program) append(r *calls.Row) error {
 // write writes a record, one for each half of the call, or all of a page, which the kernel then keeps.
 func (p *program) write(r *calls.Row) error {
 	const page = 4096 / recordSize
-	at, parts, each := p.near(), 1, 1
+	at, parts, each := p.target(), 1, 1
 	if r.Has(calls.Halves) {
 		parts = 2
 	} else if r.Effect == calls.Write && p.Parallel && p.random.IntN(3) == 0 {

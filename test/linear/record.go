@@ -29,6 +29,8 @@ type Mount struct {
 // Mix says what a history has besides appends, writes, fallocate, reads, questions for the size and calls that fail.
 type Mix struct {
 	Truncations, Names bool
+	// Growing: many calls are fallocate, and each of those and each write is behind all before it.
+	Growing bool
 	// Rights is calls.Permit or calls.Own for changes of that kind, while another user opens the file.
 	Rights calls.Effect
 	// Limit gives a directory the quota that some rows exceed; nil: those are left out.
@@ -50,6 +52,9 @@ func (m Mix) effects() []calls.Effect {
 	list = append(list, calls.Load, calls.Store, calls.Allocate, calls.Punch, calls.Zero, calls.Keep, calls.Fail)
 	if m.Parallel {
 		list = append(list, slices.Repeat([]calls.Effect{calls.Write, calls.Write, calls.Write, calls.Read, calls.Stat, calls.SeekEnd}, 12)...)
+	}
+	if m.Growing {
+		list = append(list, slices.Repeat([]calls.Effect{calls.Write, calls.Allocate}, 12)...)
 	}
 	if m.Truncations {
 		list = append(list, calls.Truncate, calls.Truncate)
@@ -94,6 +99,7 @@ type scene struct {
 
 	changing sync.RWMutex // keeps other changes from a store, since a mapping is written in whole pages
 	storing  atomic.Int64 // odd during a store
+	reached  atomic.Int64 // the last record of a Growing file
 }
 
 // Record makes a directory, and runs two programs in it on each mount.

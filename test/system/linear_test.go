@@ -94,7 +94,8 @@ func linearMixes(long bool) []linear.Mix {
 	mixes := []linear.Mix{{Limit: limit}, {Parallel: true}, {Names: true, Rights: calls.Permit}}
 	if long {
 		mixes = append(mixes, []linear.Mix{
-			{}, {Rights: calls.Permit}, {Rights: calls.Own}, {Truncations: true}, {Parallel: true, Truncations: true},
+			{}, {Growing: true}, {Growing: true, Parallel: true}, {Rights: calls.Permit},
+			{Rights: calls.Own}, {Truncations: true}, {Parallel: true, Truncations: true},
 		}...)
 	}
 	return mixes
