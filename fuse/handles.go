@@ -30,7 +30,6 @@ type handle struct {
 
 	split atomic.Pointer[time.Time] // of its last append, if that may be half of one
 
-	emptying  atomic.Bool // the open with O_TRUNC may not have returned
 	placement placement
 }
 
@@ -44,13 +43,6 @@ func (h *handle) writable() bool { return h.Flags&unix.O_ACCMODE != unix.O_RDONL
 
 // mappable says whether pages can be changed through a mapping.
 func (h *handle) mappable() bool { return h.Flags&unix.O_ACCMODE == unix.O_RDWR }
-
-// used notes that a request names it.
-func (h *handle) used() {
-	if h.emptying.Load() && h.emptying.Swap(false) {
-		h.open.EndEmpty()
-	}
-}
 
 // WritePages is cache.PageWriter's.
 func (h *handle) WritePages(ctx context.Context, data []byte, off int64) error {
@@ -96,7 +88,6 @@ func (f *fileSystem) closeHandle(h *handle) (err error) {
 	if f.open.remove(h); h.file != nil {
 		err = h.file.Close()
 	}
-	h.used()
 	h.open.Remove(&h.Handle)
 	f.inodes.Close(h.open)
 	return err
@@ -139,7 +130,6 @@ func (t *handles) get(fh uint64) *handle {
 // file is get for an open file.
 func (t *handles) file(fh uint64) *handle {
 	if h := t.get(fh); h != nil && h.file != nil {
-		h.used()
 		return h
 	}
 	return nil

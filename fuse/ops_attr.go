@@ -48,6 +48,7 @@ func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRea
 			return n, 0, err
 		}
 		if state.InTrash(h.NodeId) || f.notify.Prepare(ctx, &q, f.shown(h, &n.Attr)) {
+			f.refreshRights(ctx, h, &n.Attr)
 			return n, q.Answer(f.attrTTL(&n)), nil
 		}
 	}
@@ -93,7 +94,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
-	if f.rollsBack(in) {
+	if f.rollsBack(ctx, in) {
 		return gofuse.EINTR
 	}
 	if code = f.permitsSet(ctx, in); code != gofuse.OK {

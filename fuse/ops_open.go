@@ -107,6 +107,9 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 		Attr: f.shown(in, &a), Thread: in.Pid, Grew: grew, Shrank: shrank, BesideWriter: file.BesideWriter(),
 		Fresh: file.KeepCache(), MayBypass: mayBypass,
 	})
+	if first && f.copies.Doubted(h.Ino) {
+		h.open.ForgetSize()
+	}
 	if h.Direct {
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
 		if flags&unix.O_DIRECT != 0 {
@@ -121,9 +124,10 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 		f.inodes.Uncached(h.open)
 	}
 	switch unchecked := f.store.Mount.MapsAll && (grew || shrank); {
-	case flags&unix.O_TRUNC != 0:
-		h.emptying.Store(true)
-		h.open.BeginEmpty()
+	case flags&unix.O_TRUNC != 0: // of a CREATE, or in a mount that an earlier release has made: see protocol
+		if !first {
+			h.open.ForgetSize()
+		}
 	case inTrash || in.Opcode != abi.OpOpen || !unchecked && !h.open.MayEndBefore(int64(a.Size)):
 	case first && !unchecked:
 		q := f.inodes.Question(h.Ino, isize.Locked, in)

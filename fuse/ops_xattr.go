@@ -54,6 +54,9 @@ func (f *fileSystem) GetXAttr(cancel <-chan struct{}, h *gofuse.InHeader, name s
 	if err != nil {
 		return 0, abi.StatusOfInode(err)
 	}
+	if name == inode.XattrCaps {
+		f.beforeTruncation(ctx, h, &node.Attr)
+	}
 	if !node.Attr.MayHaveXattr(name) {
 		return 0, gofuse.ENODATA
 	}

@@ -32,6 +32,14 @@ func (f *fileSystem) told(h *gofuse.InHeader, a *inode.Attr) {
 	}
 }
 
+// refreshRights gives the kernel a new mode or owner of a file that is not open. Beside a writer on another mount a
+// revocation is likely to overtake the answer, and a refusal by the old copy would never reach this mount.
+func (f *fileSystem) refreshRights(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) {
+	if a.Kind == inode.File && f.copies.Doubted(a.Ino) && !removedFile(a) && !f.inodes.Get(a.Ino).HasHandles() {
+		f.notify.Refresh(ctx, a.Ino, h)
+	}
+}
+
 // recheck runs check by the current attributes.
 func (f *fileSystem) recheck(ctx *transport.Request, check func(*permit.Judge) error) gofuse.Status {
 	if f.mapping.all != nil { // everybody is root

@@ -41,6 +41,7 @@ func CanResume(cfg Config) error {
 func (cfg *Config) agreed(m *state.Mount) *gofuse.MountOptions {
 	o := cfg.complete()
 	p := protocol(o, !m.MapsAll, cfg.Log)
+	p.ExtraCapabilities |= gofuse.CAP_ATOMIC_O_TRUNC // releases up to 0.5.0 have agreed to it
 	p.DisabledCapabilities = ^m.Flags
 	return p
 }

@@ -1,25 +1,29 @@
 package fuse
 
 import (
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
+	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/transport"
+	"github.com/varvefs/varve/inode"
 )
 
 // When an asynchronous or direct write fails behind the size that the kernel knows, fuse_direct_IO truncates the file to
 // that size, and so would cut off what other mounts have written. Its SETATTR equals that of an ftruncate(2) in every
 // bit, and after EFAULT or a signal no WRITE precedes it. So the mount asks /proc what the thread does. Where that does
-// not tell, a SETATTR is a rollback if the call of a failed WRITE is not known to be over.
+// not tell, a SETATTR is a rollback if the call of a failed WRITE is not known to be over, or if it
+// names the kernel's size, and the file is longer.
 //
 // A rollback gets EINTR, which the kernel ignores. A program that got it by mistake would know, and can try again.
 
 // rollsBack reports whether a SETATTR is such a rollback.
-func (f *fileSystem) rollsBack(in *gofuse.SetAttrIn) bool {
+func (f *fileSystem) rollsBack(ctx *transport.Request, in *gofuse.SetAttrIn) bool {
 	if in.Valid&^(gofuse.FATTR_LOCKOWNER|gofuse.FATTR_KILL_SUIDGID) != gofuse.FATTR_SIZE|gofuse.FATTR_FH {
 		return false
 	}
@@ -28,7 +32,31 @@ func (f *fileSystem) rollsBack(in *gofuse.SetAttrIn) bool {
 	if writes, known := proc.TruncatesInWrite(in.Pid); known {
 		return writes
 	}
-	return f.inCallOf(failed, in.NodeId) || proc.FateOfThread(in.Pid) == proc.Killed
+	return f.inCallOf(failed, in.NodeId) || proc.FateOfThread(in.Pid) == proc.Killed || f.namesOldSize(ctx, in)
+}
+
+// namesOldSize reports whether a truncation may be to the kernel's size, while the file is longer.
+func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn) bool {
+	h := f.open.file(in.Fh)
+	if h == nil {
+		return false
+	}
+	if !h.open.MayTruncateFrom(int64(in.Size)) {
+		return false
+	}
+	n, err := f.client.GetAttr(ctx, h.Ino)
+	if err != nil || n.Attr.Size <= in.Size {
+		return false
+	}
+	_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader))) // for a second attempt
+	return true
+}
+
+// beforeTruncation keeps an ftruncate(2) that /proc may not show from being taken for a rollback.
+func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) {
+	if o := f.inodes.Get(a.Ino); o.HasHandles() && o.MayEndBefore(int64(a.Size)) && (h.Pid == 0 || os.Geteuid() != 0) {
+		f.notify.Refresh(ctx, a.Ino, h)
+	}
 }
 
 // failedWrite is a direct WRITE that has failed.

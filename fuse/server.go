@@ -204,8 +204,7 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 		EnableSymlinkCaching: true,
 		// Pages stay until the Notifier drops them, whatever mtime says.
 		ExplicitDataCacheControl: true,
-		ExtraCapabilities: gofuse.CAP_ATOMIC_O_TRUNC | // O_TRUNC comes with OPEN
-			gofuse.CAP_HANDLE_KILLPRIV_V2 | // no GETXATTR before each WRITE
+		ExtraCapabilities: gofuse.CAP_HANDLE_KILLPRIV_V2 | // no GETXATTR before each WRITE
 			gofuse.CAP_DONT_MASK | // the umask yields to default ACLs
 			gofuse.CAP_SETXATTR_EXT | // setting an ACL may clear sgid
 			gofuse.CAP_READDIRPLUS_AUTO |
@@ -215,6 +214,8 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 			gofuse.CAP_DIRECT_IO_ALLOW_MMAP,
 		// Not WRITEBACK_CACHE: with it the kernel takes its own size and times
 		// for the truth, and mounts cannot agree.
+		// Not ATOMIC_O_TRUNC: that truncates without the inode's lock, so between the parts of an append, and later
+		// sets the kernel's size to 0 without a request.
 	}
 }
 

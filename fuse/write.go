@@ -54,6 +54,7 @@ func (f *fileSystem) placeAndWrite(
 	err := client.ErrEpoch
 	for errors.Is(err, client.ErrEpoch) {
 		if w.Append, w.Epoch = h.placement.appends(h.file, in, data); !w.Append {
+			w.PartOf = f.unseenAppend(h, in)
 			written, err = writePieces(ctx, h, in, data, w)
 			continue
 		}
@@ -63,12 +64,25 @@ func (f *fileSystem) placeAndWrite(
 		if last := f.failed.get(in.NodeId); last != nil && last.end == in.Offset && f.inCallOf(last, in.NodeId) {
 			return at, 0, last.code // the record would lack its middle
 		}
+		w.PartOf = nil
 		at, written, err = f.appendPart(ctx, h, in, data, w)
 	}
 	if written > 0 {
 		h.placement.wrote(int64(in.Offset), at, written)
 	}
 	return at, written, abi.StatusOf(err)
+}
+
+// unseenAppend returns the call of a WRITE at the end of the file of which more may follow, or nil. It may have RWF_APPEND.
+func (f *fileSystem) unseenAppend(h *handle, in *gofuse.WriteIn) client.Syscall {
+	off, size := int64(in.Offset), int64(in.Size)
+	if isDirect(in) && size < requestPages() || !isDirect(in) && (off+size)%cache.PageSize != 0 {
+		return nil
+	}
+	if end, shared := h.file.KnownSize(); shared || end != off {
+		return nil
+	}
+	return &appendCall{barriers: &f.barriers, node: in.NodeId, thread: in.Pid, size: in.Size, at: off}
 }
 
 // appendPart appends the bytes of a WRITE. More of the same call may follow: the kernel ends a request after so many

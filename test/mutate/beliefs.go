@@ -7,7 +7,7 @@ var beliefMutations = []aimed{
 	{mutation{"belief-rollback", "the rollback of a failed write truncates", "fuse/rollback.go",
 		"		return writes\n", "		return writes && false\n"}, onMounts("^TestFailedWriteCutsNothing$/visible")},
 	{mutation{"belief-rollback-hidden", "it does so for callers that /proc does not show", "fuse/rollback.go",
-		"return f.inCallOf(failed, in.NodeId) || ", "return "}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
+		" || f.namesOldSize(ctx, in)", ""}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
 	{mutation{"belief-rights", "the kernel's old mode and owner grant access", "fuse/internal/rights/recheck.go",
 		"	if refusal == nil {", "	if true {"}, onMounts("^TestCurrentRights$")},
 	{mutation{"belief-append-torn", "another mount appends between the parts of an append", "internal/fileproto/recall.go",

@@ -51,14 +51,10 @@ func eachCall(t *testing.T, p pair, pattern string, test func(t *testing.T, r *c
 
 // The kernel follows a failed direct write with a truncation to the size that it knows.
 func TestFailedWriteCutsNothing(t *testing.T) {
-	visibleAndHidden(t, func(t *testing.T, p pair, hidden bool) {
+	visibleAndHidden(t, func(t *testing.T, p pair, _ bool) {
 		quota := wire.QuotaArgs{Of: wire.QuotaOfDir, Hard: map[string]*uint64{"length": new(uint64(calls.QuotaLength))}}
 		must(t, askMount(open(t, p.a, os.O_RDONLY), wire.Tool{What: wire.AskSetQuota}, quota, &wire.QuotaInfo{}))
-		pattern := "EDQUOT|EFAULT"
-		if hidden {
-			pattern = "EDQUOT"
-		}
-		eachCall(t, p, pattern, func(t *testing.T, r *calls.Row, a, b *calls.File) {
+		eachCall(t, p, "EDQUOT|EFAULT", func(t *testing.T, r *calls.Row, a, b *calls.File) {
 			must(t, appendText(b.Path, "synced", os.O_SYNC))
 			_, err := a.Do(r, calls.Args{N: 4096})
 			must(t, err)
@@ -87,7 +83,7 @@ func numbered(writer byte, size int) []byte {
 	return record
 }
 
-// appendTogether has two mounts append so many records, the first of them in turn, and checks what is stored.
+// appendTogether has two mounts append so many records, and checks what is stored.
 func appendTogether(count, size int) func(t *testing.T, r *calls.Row, a, b *calls.File) {
 	return func(t *testing.T, r *calls.Row, a, b *calls.File) {
 		files, records := []*calls.File{a, b}, [][]byte{numbered(0, size), numbered(1, size)}
@@ -98,12 +94,9 @@ func appendTogether(count, size int) func(t *testing.T, r *calls.Row, a, b *call
 				}
 			}
 		}
-		add(0, 1)
-		add(1, 1)
-		add(0, 1)
 		var all sync.WaitGroup
-		all.Go(func() { add(0, count-2) })
-		all.Go(func() { add(1, count-1) })
+		all.Go(func() { add(0, count) })
+		all.Go(func() { add(1, count) })
 		all.Wait()
 		want(t, "size", stat(t, a.Path).Size, int64(2*count*size))
 		stored, got := open(t, a.Path, os.O_RDONLY|unix.O_DIRECT), aligned(size)

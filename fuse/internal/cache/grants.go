@@ -93,7 +93,7 @@ func (q Question) Answer(ttl time.Duration) time.Duration {
 	defer q.o.mu.Unlock()
 	l := &q.o.grants
 	switch {
-	case l.notices != q.notices, q.o.size.Emptying() && q.o.size.Disturbed():
+	case l.notices != q.notices:
 		return 0
 	case !l.asked:
 		l.asked = true

@@ -87,6 +87,16 @@ func (o *Inode) Inherit(h *state.Handle) {
 	o.count(h, 1)
 }
 
+// HasHandles says whether programs have it open. The inode is nil if it is not in the table.
+func (o *Inode) HasHandles() bool {
+	if o == nil {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.handles.all > 0
+}
+
 // Remove takes a handle away.
 func (o *Inode) Remove(h *state.Handle) {
 	o.mu.Lock()

@@ -341,7 +341,7 @@ func (n *Invalidator) Forget(ino inode.Ino, names ...state.EntryName) {
 			n.Attr(at.Dir)
 		}
 		if o := n.Inodes.Get(ino); o != nil {
-			o.withoutRaise(o.size.Forget)
+			o.ForgetSize()
 		}
 		if ino != 0 {
 			n.Data(ino)

@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/self"
+	"github.com/varvefs/varve/inode"
 )
 
 // OwnCall is a system call of the mount on one of its open files: an isize.Refresh or isize.Revalidate. It has a thread
@@ -163,6 +164,13 @@ func (c *OwnCall) busy() bool {
 
 // blocked says whether it waits for the inode's lock.
 func (c *OwnCall) blocked() bool { return !c.sealed.Load() && !c.busy() && !c.sealed.Load() }
+
+// Refresh makes the kernel take the attributes of a file, which need not be open, unless the asker holds its lock.
+func (n *Invalidator) Refresh(ctx context.Context, ino inode.Ino, asker *gofuse.InHeader) {
+	o := n.Inodes.Open(ino)
+	defer n.Inodes.Close(o)
+	n.refreshFor(ctx, &Question{Asker: asker, o: o})
+}
 
 // refreshFor is isize.Refresh for attributes. It gives up if the asker itself may hold the inode's lock, as for SEEK_END.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question) bool {

@@ -98,14 +98,15 @@ func (q *Question) commit(a isize.Attr) (ok bool) {
 	return ok
 }
 
-// BeginEmpty is isize.State's.
-func (o *Inode) BeginEmpty() { o.withoutRaise(o.size.BeginEmpty) }
+// ForgetSize notes that the kernel may have any size and mode.
+func (o *Inode) ForgetSize() { o.withoutRaise(o.size.Forget) }
 
-// EndEmpty is isize.State's.
-func (o *Inode) EndEmpty() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.size.EndEmpty()
+// MayTruncateFrom says, during a truncation, whether the kernel may have this size.
+func (o *Inode) MayTruncateFrom(size int64) bool {
+	s := o.sizeNow()
+	s.Ask(isize.Truncate, 0) // earlier writes have raised it by now
+	low, high := s.Bounds()
+	return low <= size && size <= high
 }
 
 // MayHoldMore says whether pages may have bytes past the kernel's size. The inode is nil if it is not open.

@@ -15,7 +15,7 @@ func (s *State) Begin(bypass bool) {
 		s.unlocked()
 	}
 	s.changes++
-	s.disturbed = s.disturbed || bypass || s.Emptying()
+	s.disturbed = s.disturbed || bypass
 }
 
 // End follows the steps that Changed has asked for.
@@ -45,7 +45,7 @@ func (s *State) Changed(c Change) (from, to int64, grows bool) {
 			from, s.outgrown = min(from, s.settled()), s.Clearing()
 		}
 		s.report(c.Size)
-		s.high, s.pending = max(s.high, c.End), update{thread: c.Thread, size: c.End, least: s.sure(min(c.End, c.Size))}
+		s.high, s.pending = max(s.high, c.End), update{thread: c.Thread, size: c.End, least: min(c.End, c.Size)}
 	}
 	s.wroteBack = false
 	return from, to, grows

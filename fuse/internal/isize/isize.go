@@ -54,7 +54,6 @@ type State struct {
 	dropped   uint32 // counts drops of the last page since the last Drain
 
 	changes  int  // in work
-	emptying int  // see BeginEmpty
 	clearing int  // calls of Revalidate that have got a smaller size, and have not returned
 	outgrown bool // a change has raised the size again meanwhile
 }
@@ -151,39 +150,12 @@ func (s *State) unlocked() {
 	s.low, s.pending = s.settled(), update{}
 }
 
-// BeginEmpty precedes the answer to an open with O_TRUNC. No Raise may be under way. Until EndEmpty, when that call is
-// known to be over, the kernel may set the size to 0 at any time, and go on believing its attributes.
-func (s *State) BeginEmpty() {
-	s.emptying++
-	s.disturbed = s.disturbed || s.high > 0 || s.Changing()
-	s.report(0)
-}
-
-// EndEmpty ends BeginEmpty.
-func (s *State) EndEmpty() {
-	if s.emptying--; s.high > 0 {
-		s.DroppedLast()
-		s.report(0)
-	}
-}
-
-// Emptying says whether attributes must get no time to live.
-func (s *State) Emptying() bool { return s.emptying > 0 }
-
-// sure returns a size that the kernel has had as a lower bound.
-func (s *State) sure(size int64) int64 {
-	if s.Emptying() {
-		return 0
-	}
-	return size
-}
-
 // set notes attributes that the kernel is about to take in any case.
 func (s *State) set(thread uint32, a Attr) {
 	s.unlocked()
 	drops := a.Size < s.high || s.disturbed && a.Size > s.low
 	s.report(a.Size)
-	s.high, s.pending = max(s.high, a.Size), update{thread, a.Size, s.sure(a.Size), true, a.Access, drops}
+	s.high, s.pending = max(s.high, a.Size), update{thread, a.Size, a.Size, true, a.Access, drops}
 	if s.access != a.Access {
 		s.access = unknown
 	}
@@ -205,7 +177,7 @@ func (s *State) reached(size int64) {
 	if s.pending.exact {
 		size = min(size, s.pending.size)
 	}
-	s.low = min(max(s.low, s.sure(size)), s.latest, s.high)
+	s.low = min(max(s.low, size), s.latest, s.high)
 }
 
 // DroppedLast notes the beginning or the end of a drop that may take the page in which the size ends.
@@ -213,7 +185,7 @@ func (s *State) DroppedLast() { s.dropped++ }
 
 // Undrained returns 0 if no reader can hold a dropped last page, and else the argument for Drained.
 func (s *State) Undrained() uint32 {
-	if s.pending.drops || s.Emptying() { // the kernel drops pages by itself
+	if s.pending.drops { // at any time
 		s.dropped = max(s.dropped, 1)
 	}
 	return s.dropped

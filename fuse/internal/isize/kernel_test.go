@@ -142,17 +142,6 @@ func (t *thread) setattr(kind Kind, change func(w *world)) {
 	t.step("unlocks the inode", func(w *world, _ *vars) { w.kernel.owner, w.kernel.unstable = 0, false })
 }
 
-// openEmpty is open with O_TRUNC: fuse_open, and then fuse_do_setattr with ATTR_OPEN, which sends no request.
-func (t *thread) openEmpty() {
-	t.await("mount: truncates", func(w *world, _ *vars) bool { w.resize(0); w.file.emptying++; return !w.mount.revoking })
-	t.await("mount: answers", func(w *world, _ *vars) bool { w.mount.state.BeginEmpty(); return w.mount.raises == 0 })
-	t.step("takes the answer", func(w *world, _ *vars) { w.kernel.size = 0; w.bump() })
-	t.await("drops all pages", func(w *world, _ *vars) bool { return w.clearPages(0, fileMax) })
-	t.lockInode(func(w *world, _ *vars) { w.kernel.size = 0 })
-	t.await("drops them again", func(w *world, _ *vars) bool { w.kernel.owner = 0; w.file.emptying--; return w.clearPages(0, fileMax) })
-	t.step("mount: sees the handle used", func(w *world, _ *vars) { w.mount.state.EndEmpty() })
-}
-
 // getPage is filemap_get_pages and fuse_read_folio. It returns false at the kernel's end of the file, and after an error.
 func (t *thread) getPage(pos int8) bool {
 	const end, hit, miss = 0, 1, 2

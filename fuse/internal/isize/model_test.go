@@ -34,7 +34,6 @@ var (
 	appendDirect = &program{"appendDirect", (*thread).appendDirect}
 	pwrite       = &program{"pwrite", func(t *thread) { t.write(3) }}
 	truncate     = &program{"truncate", func(t *thread) { t.setattr(Truncate, cut) }}
-	empty        = &program{"empty", (*thread).openEmpty}
 	touch        = &program{"touch", func(t *thread) { t.setattr(SetAttr, func(*world) {}) }}
 	store        = &program{"store", (*thread).store}
 )
@@ -53,7 +52,7 @@ func other(name string, change func(w *world, v *vars)) *program {
 }
 
 var calls = []*program{
-	read, readInside, statSend, open, seekEnd, appendCached, appendDirect, pwrite, truncate, empty, touch, store,
+	read, readInside, statSend, open, seekEnd, appendCached, appendDirect, pwrite, truncate, touch, store,
 	otherAppend, otherTruncate, otherChmod,
 }
 

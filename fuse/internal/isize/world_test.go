@@ -25,8 +25,6 @@ type file struct {
 	size  int8
 	done  int8 // up to there the calls that have written it have returned
 	mode  uint8
-
-	emptying uint8 // opens with O_TRUNC that have not returned
 }
 
 // vars are the variables of a thread, and of the handler of its request.
@@ -94,12 +92,8 @@ func (w *world) put(at int8, value uint8) {
 	w.resize(max(w.file.size, at+1))
 }
 
-// begin begins a call whose result is checked. Beside an O_TRUNC it may find the file before or after.
-func (w *world) begin(v *vars) {
-	if v.least, v.most, v.oldMode = w.file.done, w.file.size+1, w.file.mode; w.file.emptying > 0 {
-		v.least, v.most = 0, fileMax
-	}
-}
+// begin begins a call whose result is checked.
+func (w *world) begin(v *vars) { v.least, v.most, v.oldMode = w.file.done, w.file.size+1, w.file.mode }
 
 // normalise makes states equal that differ only in the values of counters.
 func (w *world) normalise() {
