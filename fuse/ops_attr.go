@@ -23,7 +23,7 @@ const (
 
 // GetAttr is stat(2) of an inode that the kernel knows.
 func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
-	if own := f.notify.OwnCall(in.Pid); own != nil && in.NodeId != gofuse.FUSE_ROOT_ID {
+	if own := f.notify.OwnCall(in.Pid); own != nil {
 		return f.answerOwn(cancel, own, &in.InHeader, out)
 	}
 	defer f.meters.observe(opGetAttr, time.Now(), &code)

@@ -51,6 +51,14 @@ func (f *fileSystem) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) (code gofuse
 	if code == gofuse.EAGAIN && h.open.Locks.AwaitFree(ctx, who, since) {
 		code = f.setLock(ctx, h, in, false)
 	}
+	return f.locked(ctx, h, in, code)
+}
+
+// locked follows setLock, with a context that no handled signal ends.
+func (f *fileSystem) locked(ctx context.Context, h *handle, in *gofuse.LkIn, code gofuse.Status) gofuse.Status {
+	if code == gofuse.OK && in.Lk.Typ != unix.F_UNLCK {
+		f.catchUp(ctx, h.Ino, &in.InHeader)
+	}
 	return code
 }
 
@@ -79,7 +87,7 @@ func (f *fileSystem) SetLkw(cancel <-chan struct{}, in *gofuse.LkIn) (code gofus
 		}()
 		code = f.setLock(ctx, h, in, true)
 		if stop(nil); code != gofuse.EINTR || context.Cause(ctx) != errWithdrawn {
-			return code
+			return f.locked(request, h, in, code)
 		}
 		pause.Rest()
 	}
@@ -121,9 +129,6 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	}
 	if errors.Is(err, status.NoSpace) {
 		return gofuse.Status(unix.ENOLCK)
-	}
-	if err == nil && l.Type != wire.LockFree {
-		f.catchUp(ctx, h.Ino, &in.InHeader)
 	}
 	if err == nil && !l.Flock {
 		f.removers.Locked(in.Pid, h.Ino, l.Type == wire.LockWrite)

@@ -36,9 +36,7 @@ func (f *fileSystem) updateSize(ctx context.Context, ino inode.Ino, q *cache.Que
 // catchUp is updateSize after an open or a granted lock. Mappings, splice(2), asynchronous reads and the position after
 // an append go by the kernel's size, and do not ask. After an error the program's next call meets it, too.
 func (f *fileSystem) catchUp(ctx context.Context, ino inode.Ino, h *gofuse.InHeader) {
-	q := f.inodes.Question(ino, isize.Stat, h)
-	q.Unlocked = true
-	_, _ = f.updateSize(ctx, ino, &q)
+	_, _ = f.updateSize(ctx, ino, new(f.inodes.Question(ino, isize.Unlocked, h)))
 }
 
 // raiseLocked precedes a truncation or fallocate, for which newer kernels clear what their pages have past their size.
@@ -51,6 +49,13 @@ func (f *fileSystem) raiseLocked(ctx context.Context, ino inode.Ino, h *gofuse.I
 // answerOwn answers the GETATTR or SETATTR of a call that the mount has made itself.
 func (f *fileSystem) answerOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofuse.InHeader, out *gofuse.AttrOut) gofuse.Status {
 	ino, asker := f.nodes.Ino(h.NodeId), c.Asker
+	if h.NodeId == gofuse.FUSE_ROOT_ID { // on its way to the file. It follows no name, so it need not wait for any to expire
+		n, err := f.client.GetAttr(f.request(cancel, h), ino)
+		if err == nil {
+			abi.FillAttr(&out.Attr, f.shown(&asker, &n.Attr))
+		}
+		return abi.StatusOfInode(err)
+	}
 	asker.Pid = h.Pid
 	f.endAppend(h)
 	q := c.Question(&asker)

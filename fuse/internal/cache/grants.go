@@ -50,8 +50,7 @@ func (l *grants) forgotten(begun uint64, pages bool) {
 
 // Question is a request for the attributes of an inode.
 type Question struct {
-	Asker    *gofuse.InHeader
-	Unlocked bool // the asker surely does not hold the inode's lock
+	Asker *gofuse.InHeader
 
 	kind    isize.Kind
 	o       *Inode // nil: it is not open

@@ -1,6 +1,8 @@
 package cache
 
 import (
+	"time"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -76,6 +78,7 @@ func (o *Inode) Add(h *state.Handle, open *Opening) (first, keep bool) {
 	if o.threads.writer = open.Thread; !h.Direct && h.Flags&unix.O_ACCMODE != unix.O_WRONLY {
 		o.threads.reads(open.Thread)
 	}
+	o.unreachable = time.Time{}
 	o.count(h, 1)
 	return first, keep
 }

@@ -3,6 +3,7 @@ package cache
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
@@ -37,15 +38,16 @@ type Inode struct {
 
 	raising sync.RWMutex // read-locked during an isize.Raise
 
-	mu      sync.Mutex
-	handles handles
-	threads threads
-	grants  grants
-	pages   pages
-	size    isize.State
-	refresh *OwnCall // that has not loaded its attributes yet
-	late    late
-	saved   savedInode
+	mu          sync.Mutex
+	handles     handles
+	threads     threads
+	grants      grants
+	pages       pages
+	size        isize.State
+	refresh     *OwnCall  // that has not loaded its attributes yet
+	unreachable time.Time // when an OwnCall has last failed to open it
+	late        late
+	saved       savedInode
 
 	running notify.Notice // an invalidation of the whole inode that is in work; done is nil: none is
 	waiting notify.Notice // the next one, not begun; likewise
@@ -70,7 +72,9 @@ func (t *Inodes) Open(ino inode.Ino) *Inode {
 	if o == nil {
 		o = &Inode{ino: ino, grants: anything(), Locks: state.LockOwners{Store: t.Store, Ino: ino}}
 		o.pages.readable, o.size = []fill{{Span: WholeInode}}, isize.Unknown()
-		o.size.NoRaise = t.NoRaise.Load()
+		if t.Store != nil {
+			o.size.NoRaise, o.size.Unchecked = t.NoRaise.Load(), t.Store.Mount.MapsAll
+		}
 		s.m[ino] = o
 	}
 	o.refs++

@@ -84,12 +84,12 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 }
 
 // poll waits for something in the kernel that sends no signal: until holds is true or done is closed, and at most for
-// limit. It says whether that was in time.
-func poll(ctx context.Context, done <-chan struct{}, limit time.Duration, holds func() bool) bool {
+// limit. The end of ctx does not end it: the step is also for the sake of other programs.
+func poll(ctx context.Context, done <-chan struct{}, limit time.Duration, holds func() bool) {
 	const shortest, longest = 50 * time.Microsecond, 5 * time.Millisecond
 	for begin, pause := time.Now(), shortest; !holds(); pause = min(2*pause, longest) {
 		if time.Since(begin) > limit {
-			return false
+			return
 		}
 		if caller.Waits(ctx); done == nil && pause < time.Millisecond { // no timer is that short
 			_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(pause))), nil)
@@ -97,11 +97,8 @@ func poll(ctx context.Context, done <-chan struct{}, limit time.Duration, holds 
 		}
 		select {
 		case <-done:
-			return true
-		case <-ctx.Done():
-			return false
+			return
 		case <-time.After(pause):
 		}
 	}
-	return true
 }

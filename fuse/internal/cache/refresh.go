@@ -2,6 +2,7 @@ package cache
 
 import (
 	"context"
+	"errors"
 	"math"
 	"runtime"
 	"sync"
@@ -73,13 +74,19 @@ func (c *OwnCall) seal() {
 // Answered notes that Prepare has succeeded.
 func (c *OwnCall) Answered(q *Question) { c.answered.Store(&q.size) }
 
+var errUnreachable = errors.New("the file could not be opened a moment ago")
+
 // startCall begins a call, or joins a Refresh that has not loaded anything yet.
 func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeader) *OwnCall {
+	o = n.Inodes.Open(o.ino) // the call may outlast the last handle
 	o.mu.Lock()
-	defer o.mu.Unlock()
-	if kind == isize.SetAttr && o.refresh != nil {
-		return o.refresh
+	if c := o.refresh; kind == isize.SetAttr && c != nil {
+		o.mu.Unlock()
+		n.Inodes.Close(o)
+		return c
 	}
+	defer o.mu.Unlock()
+	futile := time.Since(o.unreachable) < time.Second
 	c := &OwnCall{kind: kind, Asker: *asker, o: o, done: make(chan struct{})}
 	if kind == isize.SetAttr {
 		o.refresh = c
@@ -88,7 +95,10 @@ func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeade
 	n.background.Add(1)
 	go func() {
 		defer n.background.Add(-1)
-		c.err = n.call(c, threads)
+		defer n.Inodes.Close(o)
+		if c.err = errUnreachable; !futile {
+			c.err = n.call(c, threads)
+		}
 		c.seal()
 		close(c.done)
 	}()
@@ -103,6 +113,7 @@ func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
 	defer n.own.set(thread, nil)
 	file, err := self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.Open(n.nodes.Node(o.ino), threads)
 	if err != nil {
+		o.withoutRaise(func() { o.unreachable = time.Now() })
 		n.own.warned.Do(func() {
 			n.log.Info("cannot open a file of this mount, to correct its size in the kernel", "inode", o.ino, "err", err)
 		})
@@ -175,7 +186,7 @@ func (n *Invalidator) Refresh(ctx context.Context, ino inode.Ino, asker *gofuse.
 // refreshFor is isize.Refresh for attributes. It gives up if the asker itself may hold the inode's lock, as for SEEK_END.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question) bool {
 	c := n.startCall(q.o, isize.SetAttr, q.Asker)
-	unlocked := sync.OnceValue(func() bool { return q.Unlocked || proc.HoldsNoFileLock(q.Asker.Pid) })
+	unlocked := sync.OnceValue(func() bool { return q.kind == isize.Unlocked || proc.HoldsNoFileLock(q.Asker.Pid) })
 	poll(ctx, c.done, Patience, func() bool { return c.blocked() && !q.o.sizeNow().Changing() && !unlocked() })
 	return c.over() && c.err == nil
 }
@@ -205,7 +216,7 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 	var done bool
 	poll(ctx, nil, math.MaxInt64, func() bool {
 		size = min(refresh.measure(), last.measure())
-		if done = lowered(); done || unreachable() {
+		if done = lowered(); done || unreachable() || ctx.Err() != nil {
 			return true
 		}
 		if o.sizeNow().Changing() || refresh.busy() {

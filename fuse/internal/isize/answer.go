@@ -23,7 +23,8 @@ type Kind uint8
 // The kinds.
 const (
 	Stat         Kind = iota // it may take the attributes. The caller may hold the inode's lock
-	Revalidation             // likewise for the mount's own Revalidate
+	Unlocked                 // it gets none, and the caller does not hold that lock
+	Revalidation             // it may take them, for the mount's own Revalidate
 	Locked                   // it gets none, and no write can begin meanwhile
 	SetAttr                  // it takes them under the inode's lock
 	Truncate                 // likewise, and it must find the old size, to clear what mappings have stored past it
@@ -60,7 +61,7 @@ func (s *State) Ask(kind Kind, thread uint32) Request {
 	switch {
 	case kind == SetAttr, kind == Truncate:
 		s.unlocked()
-	case kind == Stat, kind == Read && s.pending.exact: // a write can fault, and so read
+	case kind == Stat, kind == Unlocked, kind == Read && s.pending.exact: // a write can fault, and so read
 		s.Returned(thread)
 	}
 	return Request{kind: kind, thread: thread, gen: s.gen}
@@ -82,8 +83,8 @@ func (s *State) overtaken(r *Request, size int64) bool { return r.gen != s.gen &
 
 // Attrs returns the next step of a request that has loaded a.
 func (s *State) Attrs(r *Request, a Attr) Step {
-	stat := r.kind == Stat
-	outdated := a.Size < s.high || s.NoRaise && a.Size > s.low || a.Access != s.access // no Raise mends that
+	stat := r.kind == Stat || r.kind == Unlocked
+	outdated := a.Size < s.high || s.NoRaise && a.Size > s.low || !s.checksBy(a) // no Raise mends that
 	// A writer may have taken the size already, to append there or to clear a hole. A SETATTR may be about to set it.
 	needsLock := a.Size > s.settled() && (s.disturbed && s.Writers > 0 || s.pending.exact)
 	switch overtaken := s.overtaken(r, a.Size); {
@@ -115,10 +116,10 @@ func (s *State) grow(r *Request, a Attr) Step {
 		return Drain
 	case r.kind == Truncate && r.reloads == 0:
 		return s.answer(r, a)
-	case r.kind == Stat && a.Access != s.access: // a Raise would make the kernel discard the mode
+	case r.kind == Stat && !s.checksBy(a): // a Raise would make the kernel discard the mode
 		return s.answer(r, a)
 	}
-	if r.kind == Stat && s.Writers > 0 {
+	if (r.kind == Stat || r.kind == Unlocked) && s.Writers > 0 {
 		s.exposes(a.Size)
 	}
 	s.answer(r, a)

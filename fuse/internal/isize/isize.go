@@ -36,9 +36,10 @@ type Attr struct {
 
 // State is what is known of the kernel's copy.
 type State struct {
-	NoRaise  bool // this kernel ignores a Raise
-	Writers  int  // handles that write through the page cache
-	Mappable int  // handles that allow stores into a mapping
+	Unchecked bool // the kernel checks no permissions
+	NoRaise   bool // this kernel ignores a Raise
+	Writers   int  // handles that write through the page cache
+	Mappable  int  // handles that allow stores into a mapping
 
 	low, high int64 // bounds of the kernel's size, whichever of the answers under way it takes
 	access    Access
@@ -116,9 +117,12 @@ func (s *State) Bounds() (low, high int64) { return s.low, s.high }
 func (s *State) Changing() bool { return s.changes > 0 }
 
 // Harmless says whether attributes may go to the kernel with a name, and without any Step.
-func (s *State) Harmless(a Attr) bool { return s.has(a) || !s.disturbed && a.Access == s.access }
+func (s *State) Harmless(a Attr) bool {
+	return s.checksBy(a) && (!s.disturbed || s.low == a.Size && s.high == a.Size)
+}
 
-func (s *State) has(a Attr) bool { return s.low == a.Size && s.high == a.Size && s.access == a.Access }
+// checksBy says whether the kernel's checks of permissions agree with a.
+func (s *State) checksBy(a Attr) bool { return s.Unchecked || s.access == a.Access }
 
 // settled is a lower bound of the size that the next holder of the inode's lock finds.
 func (s *State) settled() int64 { return max(s.low, s.pending.least) }
