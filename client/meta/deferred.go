@@ -1,14 +1,15 @@
 package meta
 
 import (
-	"slices"
+	"cmp"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // A rename or link of a file with unsynced writes is deferred: it leaves the line and counts as in flight, like a Slow
 // change that the master has not executed yet, but is sent only after Synced. So creations pass it, and the files of a
-// loop of create, write and rename share their flushes. Later renames and links, and other changes of the same inodes,
+// loop of create, write and rename share their flushes. Later renames, links, removals and changes of the same inodes
 // are deferred behind it. All that the files need from the line has left before, so the wait depends on no change.
 
 // overtakenMost is how many changes may pass a deferred one. The master refuses a request ID that is too far behind.
@@ -30,24 +31,28 @@ func (q *Queue[C]) defers(c C) bool {
 		return false
 	}
 	o.deferred, q.deferred = true, append(q.deferred, c)
-	q.published[o.Publishes]++
+	q.subjects[o.subject()]++
 	return true
 }
 
 // followsDeferred is false for creations and for attributes of directories, which keep their order among each other.
 func (q *Queue[C]) followsDeferred(o *Op) bool {
-	return len(q.deferred) > 0 && (q.keepsOrder(o) ||
-		(o.Slow || o.Free) && slices.ContainsFunc(o.Inodes, func(i inode.Ino) bool { return q.published[i] > 0 }))
+	return len(q.deferred) > 0 && (o.keepsOrder() || o.Free && q.subjects[o.Made] > 0)
 }
+
+// subject is the inode whose later changes of attributes must not pass this change.
+func (o *Op) subject() inode.Ino { return cmp.Or(o.Publishes, o.Made) }
 
 // behindDeferred reports whether a change whose caller waits has to wait for a deferred one.
 func (q *Queue[C]) behindDeferred(o *Op) bool {
-	return q.overtaken() || len(q.deferred) > 0 && q.deferred[0].Base().place < o.place && q.keepsOrder(o)
+	return q.overtaken() || len(q.deferred) > 0 && q.deferred[0].Base().place < o.place && o.keepsOrder()
 }
 
-// keepsOrder reports whether a change follows deferred ones of other inodes, too. The trash records paths.
-func (q *Queue[C]) keepsOrder(o *Op) bool {
-	return o.Publishes != 0 || o.Discards && slices.ContainsFunc(q.deferred, func(c C) bool { return c.Base().MovesDir })
+// keepsOrder reports whether a change follows deferred ones of other inodes, too. A removal may take the
+// file that a deferred one supersedes.
+func (o *Op) keepsOrder() bool {
+	_, removes := o.Req.(*wire.Remove)
+	return removes || o.Publishes != 0
 }
 
 func (q *Queue[C]) overtaken() bool {
@@ -62,6 +67,6 @@ func (q *Queue[C]) nextDeferred() (c C, ok bool) {
 	c = q.deferred[0]
 	clear(q.deferred[:1])
 	q.deferred = q.deferred[1:]
-	less(q.published, c.Base().Publishes)
+	less(q.subjects, c.Base().subject())
 	return c, true
 }

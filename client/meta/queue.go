@@ -81,7 +81,7 @@ type Queue[C Change] struct {
 	line      []C               // made already, to be sent
 	turns     []C               // whose callers wait for their turn
 	deferred  []C               // out of the line, and not sent: see deferred.go
-	published map[inode.Ino]int // of those, by Op.Publishes
+	subjects  map[inode.Ino]int // of those, by Op.subject
 	held      bool
 	leaving   bool // the last one that Next has given may not be sent yet
 	places    uint64
@@ -96,7 +96,7 @@ type Queue[C Change] struct {
 // NewQueue returns an empty queue.
 func NewQueue[C Change]() *Queue[C] {
 	return &Queue[C]{
-		names: make(map[Name]int), slow: make(map[Name]int), published: make(map[inode.Ino]int),
+		names: make(map[Name]int), slow: make(map[Name]int), subjects: make(map[inode.Ino]int),
 		inside: make(map[inode.Ino]int), unsettled: make(map[inode.Ino]int),
 	}
 }
@@ -222,6 +222,9 @@ func (q *Queue[C]) turn(o *Op) bool {
 		if earlier.place > o.place {
 			break
 		}
+		if earlier.Unsynced && o.keepsOrder() {
+			return false
+		}
 		if !q.held || o.Unknown || slices.ContainsFunc(o.Inodes, func(i inode.Ino) bool { return slices.Contains(earlier.Inodes, i) }) {
 			return false
 		}
@@ -316,7 +319,7 @@ func (q *Queue[C]) Drop() []C {
 		q.depart(c.Base())
 	}
 	line, q.deferred = append(q.deferred, line...), nil
-	clear(q.published)
+	clear(q.subjects)
 	return line
 }
 
