@@ -84,6 +84,9 @@ func (l *intentFile) replace(session uint64, list []wire.Message) *intentFile {
 	if err != nil {
 		return nil
 	}
+	if l.Rebooted() {
+		list = beforePublishing(list)
+	}
 	next.Begin(session, l.Cluster())
 	for _, m := range list {
 		next.Add(m)
@@ -119,8 +122,13 @@ func (l *intentFile) mmap() (err error) {
 	if l.mem, err = unix.Mmap(fd, 0, meta.IntentsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED); err != nil {
 		return err
 	}
-	l.Intents, err = meta.OpenIntents(l.mem)
-	return err
+	if l.Intents, err = meta.OpenIntents(l.mem); err != nil {
+		return err
+	}
+	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
+		l.SetBoot(string(boot))
+	}
+	return nil
 }
 
 func (l *intentFile) close() {

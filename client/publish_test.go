@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -170,5 +171,24 @@ func TestReplacementIsDurableOnReturn(t *testing.T) {
 	}
 	if succeed(t, a.Rename(bg, d, "tmp", d, "name", 0)); f.Sync(bg, false) == nil {
 		t.Error("the rename has used up the error of fsync")
+	}
+}
+
+func TestRebootReplaysNoNameWithoutBytes(t *testing.T) {
+	cl := startCluster(t, 1, true)
+	path := filepath.Join(t.TempDir(), "intents")
+	own := func(cfg *Config) { cfg.Intents = path }
+	a := cl.connect(own)
+	a.early.file.SetBoot("an earlier one")
+	a.early.begin(a.ses.ID(), a.ses.Cluster())
+	d := alone(t, a, "d")
+	succeed(t, fresh(t, a, d, "old").Sync(bg, false), cl.Servers[0].Signal(syscall.SIGSTOP))
+	defer func() { _ = cl.Servers[0].Signal(syscall.SIGCONT) }()
+	fresh(t, a, d, "tmp")
+	succeed(t, a.Rename(bg, d, "tmp", d, "new", 0), a.Remove(bg, d, "old", false))
+	crash(a)
+	succeed(t, cl.Servers[0].Signal(syscall.SIGCONT))
+	if b := cl.connect(own); atMaster(t, b, d, "new").Found || !atMaster(t, b, d, "old").Found {
+		t.Error("a file without its bytes has superseded a whole one")
 	}
 }

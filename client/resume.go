@@ -75,6 +75,10 @@ func (c *Client) resume(ctx context.Context, log *intentFile) error {
 	if id == 0 {
 		return nil
 	}
+	if safe := beforePublishing(list); log.Rebooted() && len(safe) < len(list) {
+		c.log.Error("changes of the last moment before the host went down are lost", "changes", len(list)-len(safe), "first", list[len(safe)])
+		list = safe
+	}
 	left := session.Left{Cluster: log.Cluster(), Session: id, Held: heldBy(list), Changes: list}
 	cfg := c.sessionConfig()
 	if c.identity != nil {
@@ -99,6 +103,17 @@ func (c *Client) resume(ctx context.Context, log *intentFile) error {
 		return err
 	}
 	return nil
+}
+
+// beforePublishing cuts changes off at the first rename or link. After a reboot nothing tells whether its bytes were
+// durable, and later changes may rely on it.
+func beforePublishing(list []wire.Message) []wire.Message {
+	for i, m := range list {
+		if m.Kind() == wire.KindRename || m.Kind() == wire.KindLink {
+			return list[:i]
+		}
+	}
+	return list
 }
 
 // heldBy lists the inodes that the changes were made under W of: while the session

@@ -25,6 +25,7 @@ import (
 //	24    u64 head: bytes of the ring that are done with
 //	32    u64 tail: bytes of the ring that were written
 //	40    identity of the cluster that the session is of, ended by a zero byte; empty: not known
+//	4032  boot ID of the host that wrote the changes, ended by a zero byte; empty: not known
 //	4096  the ring, 8 MiB
 //
 // A record begins at a multiple of 8: u32 bytes of the body, u32 CRC32C of the body, then the body: u16 kind and the
@@ -35,6 +36,7 @@ import (
 type Intents struct {
 	mem  []byte
 	ring []byte
+	boot string // of this host; "": not known
 
 	tail  uint64
 	head  uint64
@@ -52,6 +54,7 @@ type intentPlace struct {
 const (
 	intentMagic   = "VARVEINT"
 	intentVersion = 1
+	intentBoot    = 4032
 	intentHeader  = 4096
 	intentRing    = 8 << 20
 	IntentsSize   = intentHeader + intentRing // bytes of the file
@@ -88,9 +91,9 @@ func (l *Intents) word(off int) *atomic.Uint64 {
 // Begin makes the log empty, for changes of a session of a cluster.
 func (l *Intents) Begin(session uint64, cluster string) {
 	l.word(16).Store(0)
-	name := l.mem[40:intentHeader]
-	clear(name)
-	copy(name[:len(name)-1], cluster)
+	clear(l.mem[40:intentHeader])
+	copy(l.mem[40:intentBoot-1], cluster)
+	copy(l.mem[intentBoot:intentHeader-1], l.boot)
 	l.head, l.tail, l.first, l.open = 0, 0, 0, nil
 	l.word(24).Store(0)
 	l.word(32).Store(0)
@@ -154,6 +157,15 @@ func (l *Intents) Done(i int) {
 func (l *Intents) Cluster() string {
 	name, _, _ := bytes.Cut(l.mem[40:intentHeader], []byte{0})
 	return string(name)
+}
+
+// SetBoot gives the log the host's boot ID, for Begin and Rebooted.
+func (l *Intents) SetBoot(id string) { l.boot = id }
+
+// Rebooted reports whether the changes are known to be of another boot.
+func (l *Intents) Rebooted() bool {
+	id, _, _ := bytes.Cut(l.mem[intentBoot:intentHeader], []byte{0})
+	return len(id) > 0 && l.boot != "" && string(id) != l.boot
 }
 
 // Pending reads what a process has left: the session and its changes in order.
