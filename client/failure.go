@@ -103,11 +103,16 @@ func (f *File) writeFailure(ctx context.Context) error {
 func (n *node) renameFailure() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.loss.unreported() || n.loss.toRename || n.attr.Kind == inode.Dir {
+	if !n.failsRename() {
 		return nil
 	}
 	n.loss.toRename = true
 	return ErrWritesLost
+}
+
+// failsRename reports whether the file has a loss that neither a Sync nor a rename has returned. mu is held.
+func (n *node) failsRename() bool {
+	return n.loss.unreported() && !n.loss.toRename && n.attr.Kind != inode.Dir
 }
 
 // readFailure keeps a program from taking old bytes or zeros for those that were given up. One error is not enough,

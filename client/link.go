@@ -49,8 +49,7 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	if err := n.tellUnnamed(ctx, p); err != nil {
 		return Node{}, err
 	}
-	if !noasync.Wanted(ctx) {
-		a.publish(n)
+	if !noasync.Wanted(ctx) && a.publish(n) {
 		if out, ok := c.linkEarly(a, p, n, name); ok {
 			return out, nil
 		}

@@ -12,8 +12,8 @@ type SyncCursor struct{ seq atomic.Uint64 }
 
 // mountLosses are the losses of all inodes, for SyncAll.
 type mountLosses struct {
-	ever  atomic.Bool // there has been one
-	fresh sync.Map    // its keys are the inodes with a loss that countLosses has not seen
+	open  sync.Map // its keys include the inodes whose loss would fail a rename
+	fresh sync.Map // its keys are the inodes with a loss that countLosses has not seen
 
 	mu  sync.Mutex // precedes node.mu
 	seq uint64
@@ -22,8 +22,23 @@ type mountLosses struct {
 // raiseLoss notes a new loss of the inode. mu is held.
 func (n *node) raiseLoss(s lossState) {
 	n.loss.state, n.loss.toRename = max(n.loss.state, s), false
-	n.c.losses.ever.Store(true)
+	n.c.losses.open.Store(n.ino, nil)
 	n.c.losses.fresh.Store(n.ino, nil)
+}
+
+// lossFailsRename reports whether renameFailure has an error for some file.
+func (c *Client) lossFailsRename() (fails bool) {
+	for key := range c.losses.open.Range {
+		c.withNode(key.(inode.Ino), func(n *node) {
+			if fails = n.failsRename() && !n.dead; !fails {
+				c.losses.open.Delete(key)
+			}
+		})
+		if fails {
+			break
+		}
+	}
+	return fails
 }
 
 // countLosses returns a number that grows with each loss, but for those that a Sync of their file has reported first,

@@ -16,8 +16,8 @@ import (
 
 // publishedBy returns the unsynced writes that a new name of n would show. For a directory those are the writes of all
 // closed files, since the client does not know where a file lies.
-func (c *Client) publishedBy(n *node) []unsynced {
-	if n.kind() != inode.Dir {
+func (c *Client) publishedBy(n *node, kind inode.Kind) []unsynced {
+	if kind != inode.Dir {
 		return unsyncedOf([]*node{n}, (*node).dirty)
 	}
 	nodes := c.busy()
@@ -27,8 +27,15 @@ func (c *Client) publishedBy(n *node) []unsynced {
 
 // syncPublished waits until the writes of publishedBy are durable.
 func (c *Client) syncPublished(ctx context.Context, n *node) error {
-	if n.kind() == inode.Dir {
-		return c.syncWrites(ctx, c.publishedBy(n))
+	kind := n.kind()
+	if kind == 0 && c.hasTasks() { // only its name is cached
+		kind = inode.Dir // which covers more
+		if found, err := c.GetAttr(ctx, n.ino); err == nil {
+			kind = found.Attr.Kind
+		}
+	}
+	if kind == inode.Dir {
+		return c.syncWrites(ctx, c.publishedBy(n, kind))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -41,7 +48,7 @@ func (c *Client) syncPublished(ctx context.Context, n *node) error {
 // syncName is syncPublished for the inode that has a name. If that replaces another one, lost writes fail it.
 func (c *Client) syncName(ctx context.Context, p *node, name string, replaces bool) error {
 	n, known := p.named(name)
-	if !known && (c.hasTasks() || c.losses.ever.Load()) {
+	if !known && (c.hasTasks() || replaces && c.lossFailsRename()) {
 		found, err := c.lookup(ctx, p.ino, name)
 		if err != nil {
 			return err
@@ -75,10 +82,38 @@ func (r *renaming) syncReplacement(ctx context.Context) error {
 	return err
 }
 
-// publish has an async operation wait in the queue for the writes that it shows.
-func (a *change) publish(n *node) {
-	a.writes = n.c.publishedBy(n)
+// A deferred change holds up later ones, and revocations of its directories. These bound what it may wait for.
+const (
+	deferredFiles = 256
+	deferredBytes = 8 << 20
+)
+
+// publish has an async operation wait in the queue for the writes that it shows. It reports false if they may take
+// long, so that the caller has to wait for them.
+func (a *change) publish(n *node) bool {
+	writes := n.c.publishedBy(n, n.kind())
+	if len(writes) > 0 && !n.c.deferrable(writes) {
+		return false
+	}
+	a.writes = writes
 	a.Unsynced = len(a.writes) > 0
+	return true
+}
+
+// deferrable reports whether writes are few, and nothing is known to hold them up.
+func (c *Client) deferrable(writes []unsynced) bool {
+	ok := len(writes) <= deferredFiles && !c.space.scarce() && !c.budget.backedUp()
+	var total uint64
+	for i := 0; ok && i < len(writes); i++ {
+		c.withNode(writes[i].ino, func(n *node) {
+			if n.dirty() {
+				bytes, healthy := n.data.Outstanding(n.attr.Size)
+				total += bytes
+				ok = healthy && total <= deferredBytes
+			}
+		})
+	}
+	return ok
 }
 
 // syncDeferred makes the writes durable for which changes are deferred, until the client is closed. Those that gather

@@ -89,6 +89,14 @@ func TestNameFollowsBytes(t *testing.T) {
 			succeed(t, c.Rename(bg, d, "tmp", d, "final", 0))
 			return deep
 		},
+		"directory without cached attributes": func(c *Client, d inode.Ino) inode.Ino {
+			sub := mkdir(t, c, d, "tmp")
+			fresh(t, c, sub, "name")
+			succeed(t, c.early.drain(bg))
+			c.withNode(sub, func(n *node) { n.known, n.attr.Kind = false, 0 })
+			succeed(t, c.Rename(bg, d, "tmp", d, "final", 0))
+			return sub
+		},
 		"directory, by the master": func(c *Client, d inode.Ino) inode.Ino {
 			sub := mkdir(t, c, d, "tmp")
 			fresh(t, c, sub, "name")
@@ -165,12 +173,17 @@ func TestReplacementIsDurableOnReturn(t *testing.T) {
 	})
 
 	f = fresh(t, a, d, "tmp")
-	f.Fail(status.IO)
+	if f.Fail(status.IO); !a.lossFailsRename() {
+		t.Error("the rename of an uncached name would miss the loss")
+	}
 	if err := a.Rename(bg, d, "tmp", d, "name", 0); !errors.Is(err, ErrWritesLost) {
 		t.Fatalf("a file with lost writes replaces another one: %v", err)
 	}
 	if succeed(t, a.Rename(bg, d, "tmp", d, "name", 0)); f.Sync(bg, false) == nil {
 		t.Error("the rename has used up the error of fsync")
+	}
+	if a.lossFailsRename() {
+		t.Error("renames still look for a loss that is reported")
 	}
 }
 
@@ -190,5 +203,25 @@ func TestRebootReplaysNoNameWithoutBytes(t *testing.T) {
 	succeed(t, cl.Servers[0].Signal(syscall.SIGCONT))
 	if b := cl.connect(own); atMaster(t, b, d, "new").Found || !atMaster(t, b, d, "old").Found {
 		t.Error("a file without its bytes has superseded a whole one")
+	}
+}
+
+func TestCallerWaitsForSlowWrites(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	for name, slow := range map[string]func(*File){
+		"large":    func(f *File) { write(t, f, freshBytes, deferredBytes) },
+		"stranded": func(f *File) { f.c.withNode(f.Ino(), func(n *node) { n.caps.Downgrade(); n.data.LostW() }) },
+	} {
+		a := cl.lazy()
+		d := alone(t, a, name)
+		f := fresh(t, a, d, "tmp")
+		succeed(t, a.early.drain(bg))
+		slow(f)
+		succeed(t, a.Rename(bg, d, "tmp", d, "name", 0))
+		a.withNode(f.Ino(), func(n *node) {
+			if n.dirty() {
+				t.Errorf("the rename of a %s file has not waited", name)
+			}
+		})
 	}
 }

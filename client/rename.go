@@ -119,10 +119,7 @@ func (r *renaming) makeEarly() bool {
 		r.p == r.q && r.req.Name == r.req.NewName || !r.c.early.ready() || !r.claim() {
 		return false
 	}
-	if !r.synced {
-		r.publish(r.m)
-	}
-	if !r.carryOut() {
+	if !r.synced && !r.publish(r.m) || !r.carryOut() {
 		r.m.disclaim(false)
 		if r.v.n != nil {
 			r.v.n.disclaim(false)

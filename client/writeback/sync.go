@@ -1,6 +1,10 @@
 package writeback
 
-import "github.com/varvefs/varve/wire"
+import (
+	"slices"
+
+	"github.com/varvefs/varve/wire"
+)
 
 // SinglyMost is how often a file must have been written and synced in turn.
 const SinglyMost = 3
@@ -101,11 +105,19 @@ func (f *File) Light() bool {
 	if f.stranded || f.errs > 0 || len(f.chunks) != 1 {
 		return false
 	}
-	if w := f.chunks[0]; w.unsound() || w.recovery.tries > 0 || w.recovery.denied > 0 || w.flying > 0 {
+	if w := f.chunks[0]; w.troubled() || w.flying > 0 {
 		return false
 	}
 	bytes, _, weak := f.unwritten()
 	return bytes <= lightBytes && !weak
+}
+
+func (w *Chunk) troubled() bool { return w.unsound() || w.recovery.tries > 0 || w.recovery.denied > 0 }
+
+// Outstanding estimates the bytes that a sync of a file of this size waits for. healthy: it needs no recovery.
+func (f *File) Outstanding(size uint64) (bytes uint64, healthy bool) {
+	unwritten, _, _ := f.unwritten()
+	return max(uint64(unwritten), size-min(size, f.baseSize)), !f.stranded && !slices.ContainsFunc(f.chunks, (*Chunk).troubled)
 }
 
 // lightBytes is what a closed file may have unsent.
