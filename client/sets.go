@@ -64,13 +64,14 @@ func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out 
 func (n *node) set(set *wire.SetAttr) {
 	n.resolve(set)
 	n.xattrs.edits++ // an access list follows the mode
-	hadCaps := n.attr.Flags&inode.HasCaps != 0
+	mode := n.attr.Mode
 	n.setAttrs(set)
 	if n.attr.Kind != inode.File {
 		n.enqueue(set)
 		return
 	}
-	n.file().Set(n.c.now(), setsOf(set), hadCaps && n.attr.Flags&inode.HasCaps == 0, n.c.early.note(set))
+	kills := set.Valid&(wire.SetUid|wire.SetGid|wire.SetKill) != 0 // also what another mount sets if W is lost
+	n.file().Set(n.c.now(), setsOf(set, n.attr.Mode != mode), kills, n.c.early.note(set))
 	if n.setting > 0 {
 		n.enqueueSets()
 	}
@@ -117,7 +118,7 @@ func (n *node) enqueueSets() {
 	a := &n.attr
 	set := &wire.SetAttr{Ino: n.ino, Valid: sets, Mode: a.Mode, Uid: a.Uid, Gid: a.Gid, Atime: a.Atime, Early: wire.Early{Time: a.Ctime}}
 	if kill {
-		set.Valid |= wire.SetKill | wire.SetMode
+		set.Valid |= wire.SetKill
 	}
 	noted, times := d.TakeSets()
 	n.enqueue(set)
@@ -170,10 +171,11 @@ func (n *node) setAttrs(set *wire.SetAttr) {
 	}
 }
 
-// setsOf says what a Commit must carry for a SetAttr of a file.
-func setsOf(set *wire.SetAttr) uint32 {
+// setsOf says what a Commit must carry for a SetAttr of a file. A mode that it has left alone stays out: it would
+// undo another mount's chmod if W is lost and regained.
+func setsOf(set *wire.SetAttr, modeChanged bool) uint32 {
 	sets := set.Valid & (wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime)
-	if set.Valid&(wire.SetUid|wire.SetGid|wire.SetKill) != 0 {
+	if modeChanged {
 		sets |= wire.SetMode
 	}
 	return sets
@@ -195,7 +197,7 @@ func (n *node) tell(ctx context.Context) error {
 			return err
 		}
 	}
-	if sets, _ := n.data.Sets(); sets == 0 {
+	if sets, kill := n.data.Sets(); sets == 0 && !kill {
 		return nil
 	}
 	return n.fsync(ctx, false)

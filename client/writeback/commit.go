@@ -226,11 +226,11 @@ func (f *File) Killed(now int64) {
 	f.sets |= wire.SetMode // kill alone takes suid and sgid at the master
 }
 
-// Set notes attributes that were set here, with their intent. caps: capabilities went with them.
-func (f *File) Set(now int64, sets uint32, caps bool, intent int) {
+// Set notes attributes that were set here, with their intent. kill: they clear suid, sgid and capabilities.
+func (f *File) Set(now int64, sets uint32, kill bool, intent int) {
 	f.wish = wish{} // the time of writing may have gone back
 	f.sets |= sets
-	f.kill = f.kill || caps
+	f.kill = f.kill || kill
 	f.Changed(now, false)
 	f.intents = append(f.intents, intent)
 }

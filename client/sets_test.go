@@ -1,0 +1,21 @@
+package client
+
+import (
+	"testing"
+
+	"github.com/varvefs/varve/wire"
+)
+
+// A chmod that this mount has not seen stands for that of another one while W was lost.
+func TestAsyncChownKeepsUnseenMode(t *testing.T) {
+	a := startCluster(t, 1, false).lazy()
+	d := alone(t, a, "d")
+	f := fresh(t, a, d, "f")
+	succeed(t, f.Sync(bg, false))
+	succeed(t, a.ses.Do(bg, &wire.SetAttr{Ino: f.Ino(), Valid: wire.SetMode, Mode: 0o4750}, &wire.AttrReply{}, nil))
+	_, err := f.SetAttr(bg, wire.SetAttr{Valid: wire.SetUid, Uid: 7})
+	succeed(t, err, f.Sync(bg, false))
+	if got := atMaster(t, a, d, "f").Attr; got.Mode != 0o750 || got.Uid != 7 {
+		t.Errorf("mode %o, owner %d", got.Mode, got.Uid)
+	}
+}
