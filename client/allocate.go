@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
@@ -54,14 +55,25 @@ type allocation struct {
 	fixedLength     error // why the rule of the credential lets no file be extended
 }
 
-// try checks and acts under one use of W. If it is not done, W was lost and nothing has changed.
+// try waits for a quota without a use of W, which would hold up revocations. If it is not done, nothing has changed.
 func (a *allocation) try(ctx context.Context) (done bool, err error) {
 	if err := a.f.enter(ctx, inode.W); err != nil {
 		return false, err
 	}
 	n := a.f.n
 	defer n.mu.Unlock()
-	defer n.leave(inode.W)
+	done, err = a.apply(ctx)
+	if n.leave(inode.W); errors.Is(err, errMustBorrow) {
+		err = n.borrow(ctx, a.end, 0)
+	}
+	return done, err
+}
+
+var errMustBorrow = errors.New("the account has no room")
+
+// apply checks and acts under one use of W. It is not done if W was lost. mu is held before and after.
+func (a *allocation) apply(ctx context.Context) (done bool, err error) {
+	n := a.f.n
 	if !n.attr.Extra.MayAllocate(!a.zeroes) {
 		return false, status.Perm
 	}
@@ -71,7 +83,7 @@ func (a *allocation) try(ctx context.Context) (done bool, err error) {
 	if zeroes {
 		chunks, err = n.chunksIn(ctx, a.off, inside)
 	}
-	for ; err == nil; err = n.borrow(ctx, a.end, 0) {
+	for first := true; err == nil; first = false {
 		if err := a.f.fence.err(); err != nil || !n.proto.MayFinish() || n.file().Losses() != losses {
 			return false, err
 		}
@@ -80,6 +92,9 @@ func (a *allocation) try(ctx context.Context) (done bool, err error) {
 			return false, a.fixedLength
 		}
 		if grows && !n.charge(end, end) {
+			if err = errMustBorrow; first {
+				err = a.prepareBill(ctx)
+			}
 			continue
 		}
 		if zeroes {
@@ -92,6 +107,15 @@ func (a *allocation) try(ctx context.Context) (done bool, err error) {
 		return true, nil
 	}
 	return false, err
+}
+
+// prepareBill fetches what charge needs and a revocation of W would drop. mu is held before and after.
+func (a *allocation) prepareBill(ctx context.Context) error {
+	n, end := a.f.n, uint64(a.end)
+	if _, err := n.billedAccount(ctx); err != nil {
+		return err
+	}
+	return n.loadPages(ctx, end, end)
 }
 
 // findSpace says whether there is space for the holes in off..off+size, and what lies behind

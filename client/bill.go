@@ -83,26 +83,35 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 	if !known {
 		return n.loadPages(ctx, from, end)
 	}
-	a, uid, gid, patience := n.file().bill.account, n.attr.Uid, n.attr.Gid, quotaPatience
+	patience := quotaPatience
 	if n.caps.Shared() {
 		patience = 0 // to take W alone frees what the writers have counted too much
 	}
+	a, err := n.billedAccount(ctx)
+	if err != nil {
+		return err
+	}
 	n.mu.Unlock()
 	defer n.mu.Lock()
-	if a == nil || n.c.accounts.over(a) {
-		var err error
-		if a, err = n.findAccount(ctx, uid, gid); err != nil {
-			return err
-		}
-		n.mu.Lock()
-		n.data.bill.assign(n.c.accounts, a)
-		n.mu.Unlock()
-	}
 	return n.c.accounts.borrow(ctx, a, use, patience, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.data.HastenSize(n.c.now()) // what the master knows is counted once
 	})
+}
+
+// billedAccount returns the file's account, and finds one if it has none that is valid. mu is held before and after.
+func (n *node) billedAccount(ctx context.Context) (*account, error) {
+	a, uid, gid := n.file().bill.account, n.attr.Uid, n.attr.Gid
+	if a != nil && !n.c.accounts.over(a) {
+		return a, nil
+	}
+	n.mu.Unlock()
+	a, err := n.findAccount(ctx, uid, gid)
+	if n.mu.Lock(); err == nil {
+		n.data.bill.assign(n.c.accounts, a)
+	}
+	return a, err
 }
 
 // assign gives the file another account, with all that it owes.

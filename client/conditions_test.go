@@ -183,3 +183,20 @@ func TestAllocateKeepsAQuota(t *testing.T) {
 		return used["length"] == most && used["size"] == 2*holePage
 	})
 }
+
+func TestAllocateAwaitsQuotaWithoutW(t *testing.T) {
+	a := startCluster(t, 1, false).connect(nil)
+	d := mkdir(t, a, a.Root(), "d")
+	limit(t, a, d, wire.QuotaOfDir, 0, map[string]uint64{"length": 1 << 20})
+	f, used := fresh(t, a, d, "f"), true
+	noError(t, f.Sync(bg, false))
+	err := f.Allocate(pausing{bg, func() { // the last wait is for the quota
+		if f.n.mu.TryLock() {
+			used = f.n.caps.Used(inode.W)
+			f.n.mu.Unlock()
+		}
+	}}, 0, 0, 2<<20)
+	if used || status.CodeOf(err) != status.QuotaExceeded {
+		t.Errorf("W is in use: %v; %v", used, err)
+	}
+}
