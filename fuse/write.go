@@ -135,10 +135,7 @@ type appendCall struct {
 }
 
 // Whole is client.Syscall's.
-func (c *appendCall) Whole() bool {
-	writes := proc.WritesOf(c.thread)
-	return len(writes) == 1 && writes[0].Len() == uint64(c.size)
-}
+func (c *appendCall) Whole() bool { return proc.WritesExactly(c.thread, c.size) }
 
 // Watch is client.Syscall's.
 func (c *appendCall) Watch() (done <-chan struct{}, ended func() bool) {

@@ -5,11 +5,14 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/timeout"
 )
 
 // writingCalls are the system calls that write a file, and truncate none.
@@ -123,8 +126,30 @@ func lengthOf(spans []unix.RemoteIovec) (n uint64) {
 	return n
 }
 
+// memoryPatience is how long memoryOf waits for the lock of a process's mappings. Another of its threads may hold that
+// while it waits for the request in work.
+const memoryPatience = 200 * time.Millisecond
+
 // memoryOf reads the memory of a thread: all that is asked for, or nothing.
 func memoryOf(thread uint32, spans ...unix.RemoteIovec) []byte {
+	var memory []byte
+	reader, done := make(chan uint32, 1), make(chan struct{})
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		reader <- uint32(unix.Gettid())
+		memory = readMemory(thread, spans)
+		close(done)
+	}()
+	for own := <-reader; !timeout.Within(memoryPatience, done); {
+		if !Runnable(own) && !timeout.Within(memoryPatience/4, done) {
+			return nil
+		}
+	}
+	return memory
+}
+
+func readMemory(thread uint32, spans []unix.RemoteIovec) []byte {
 	b := make([]byte, lengthOf(spans))
 	if len(b) == 0 {
 		return nil
@@ -147,13 +172,16 @@ func (w Write) buffers() (spans []unix.RemoteIovec) {
 	return spans
 }
 
-// Len is the number of its bytes; 0: it cannot be read.
-func (w Write) Len() uint64 { return lengthOf(w.buffers()) }
+// WritesExactly reports whether a thread sleeps in a write of one buffer of this size. It reads no memory.
+func WritesExactly(thread, size uint32) bool {
+	nr, args, ok := ParseCall(sleepingCall(thread))
+	return ok && (nr == unix.SYS_WRITE || nr == unix.SYS_PWRITE64) && args[2] == uint64(size)
+}
 
 // comparedMost is the length of the longest write whose bytes Has looks at.
 const comparedMost = 8 << 20
 
-// Has reports whether the write goes to the inode with this number, and has these bytes among its own.
+// Has reports whether the write goes to the inode with this number, and may have these bytes among its own.
 func (w Write) Has(ino uint64, part []byte) bool {
 	// Linux tells the number from 5.14 on. An overlay may use the upper bits.
 	if _, rest, found := bytes.Cut(readOf(w.thread, fmt.Sprint("fdinfo/", w.fd)), []byte("\nino:\t")); found {
@@ -163,5 +191,9 @@ func (w Write) Has(ino uint64, part []byte) bool {
 		}
 	}
 	spans := w.buffers()
-	return lengthOf(spans) > comparedMost || bytes.Contains(memoryOf(w.thread, spans...), part)
+	if lengthOf(spans) > comparedMost {
+		return true
+	}
+	memory := memoryOf(w.thread, spans...)
+	return memory == nil || bytes.Contains(memory, part)
 }
