@@ -212,9 +212,11 @@ func (o *Inode) BeginWrite(s Span, mapped bool) *PageIO {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.pages.used = true
-	o.grants.grant(&o.grants.pages)
-	o.savePages()
-	o.pages.mayFill(s.wholePages())
+	if !mapped || o.pages.pending == 0 { // else a drop may have caused it, and leaves no page
+		o.grants.grant(&o.grants.pages)
+		o.savePages()
+		o.pages.mayFill(s.wholePages())
+	}
 	o.pages.writes = append(o.pages.writes, io)
 	return io
 }
