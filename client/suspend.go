@@ -70,7 +70,7 @@ func (c *Client) Drain(ctx context.Context) error {
 	done := make(chan struct{})
 	c.spawn(func() {
 		defer close(done)
-		nodes := c.hastenAll()
+		nodes := c.hastenAll(false)
 		defer unpinAll(nodes)
 		for _, n := range nodes {
 			n.mu.Lock()
@@ -126,7 +126,7 @@ func Backlog(c *Client) int64 {
 func (c *Client) writeAll(ctx context.Context) bool {
 	for wait := time.Millisecond / 2; ; wait = min(wait+wait/8, drainLongest) {
 		c.early.push()
-		nodes := c.hastenAll()
+		nodes := c.hastenAll(true)
 		unpinAll(nodes)
 		if _, changes := c.early.progress(); len(nodes) == 0 && changes == 0 {
 			return true
@@ -151,13 +151,15 @@ func (c *Client) suspendError(ctx context.Context) error {
 // finishing reports whether open files are written as if they were closed.
 func (c *Client) finishing() bool { return c.closing.Load() || c.suspending.Load() }
 
-// hastenAll begins to send all that is dirty, and returns the files with anything left to do, pinned.
-func (c *Client) hastenAll() []*node {
+// hastenAll begins to send all that is dirty, and returns the files with anything left to do, pinned. Unless the
+// mount has paused, the rest of an append may still come.
+func (c *Client) hastenAll(paused bool) []*node {
 	nodes := c.busy()
 	for _, n := range nodes {
 		n.mu.Lock()
-		n.proto.EndHold()
-		n.proto.EndSplit()
+		if n.proto.EndHold(); paused {
+			n.proto.EndSplit()
+		}
 		if !n.dead {
 			n.data.Hasten(c.now())
 		}
