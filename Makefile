@@ -58,16 +58,36 @@ QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./clie
 quick:
 	$(GOTEST) -vet=off $(QUICK)
 
-# Takes turns at all tests with fresh seeds and bounds on latency, at torment, at the mutations and at a site, until
-# one fails. No turn begins after MINUTES, but each has one. The machine must be idle.
-MINUTES ?= 60
-soak: needs build
-	set -e; for ((turn = 0; turn < 4 || SECONDS < 60 * $(MINUTES); turn++)); do case $$((turn % 4)) in \
-	  0) $(FULL) $(GOTEST) -vet=off -count=1 -timeout 1h $(ALL);; \
-	  1) $(MAKE) torment TORMENT=10m;; \
-	  2) ((turn > 2)) || $(MAKE) mutate;; \
-	  3) $(MAKE) site;; \
-	esac; done
+# Runs those of PARTS that have not passed on this commit, and then repeats PARTS until MINUTES have gone by since the
+# start. It stops at the first failure. PARTS=all adds the longer targets, of which the last five need MooseFS, qemu or
+# Kubernetes. The machine must be idle.
+SOAK    := tests torment mutate site
+LONGER  := sim test-ha isize linear restarts fairness stripes torment-ec torment-filled torture scale migration aged \
+           scale-placement drains test-balance rekey snap-readers two-sites twins limits fuzz test-race test-csi \
+           test-vm test-exports test-import test-kubernetes test-kubelet
+PARTS   ?= $(SOAK)
+MINUTES ?= 0
+soak:
+	$(if $(filter-out all $(SOAK) $(LONGER),$(or $(PARTS),none)),$(error PARTS must be 'all', or some of: $(SOAK) $(LONGER)))
+	@test/soak/soak.sh run '$(MINUTES)' $(patsubst all,$(SOAK) $(LONGER),$(PARTS))
+
+# Says which parts have passed on which commit.
+.PHONY: soak-status
+soak-status:
+	@test/soak/soak.sh status $(SOAK) $(LONGER)
+
+part-tests: needs build
+	$(FULL) $(GOTEST) -vet=off -count=1 -timeout 1h $(ALL)
+part-torment:
+	$(MAKE) torment TORMENT=10m
+part-torment-ec:
+	$(MAKE) torment CLASS='ec(4,2)'
+part-torment-filled:
+	$(MAKE) torment FILLED=85
+part-isize:
+	$(GOTEST) -count=1 -timeout 0 ./fuse/internal/isize -triples
+part-%:
+	$(MAKE) $*
 
 # The longest packages begin first. They mostly wait, so more of them run at once than a small machine has cores. No
 # result is cached: the tests in test/ build the binary, so Go cannot tell whether one still holds.
