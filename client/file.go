@@ -349,7 +349,11 @@ func (n *node) kill(ids bool) bool {
 		return false
 	}
 	n.xattrs.clear()
-	n.file().Killed(n.c.now())
+	if ids || n.attr.Mode&(syscall.S_ISUID|syscall.S_ISGID) == 0 {
+		n.file().KilledIDs(n.c.now())
+	} else {
+		n.file().Killed(n.c.now())
+	}
 	return n.attr.Mode != old.Mode
 }
 

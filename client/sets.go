@@ -64,14 +64,13 @@ func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out 
 func (n *node) set(set *wire.SetAttr) {
 	n.resolve(set)
 	n.xattrs.edits++ // an access list follows the mode
-	mode := n.attr.Mode
 	n.setAttrs(set)
 	if n.attr.Kind != inode.File {
 		n.enqueue(set)
 		return
 	}
 	kills := set.Valid&(wire.SetUid|wire.SetGid|wire.SetKill) != 0 // also what another mount sets if W is lost
-	n.file().Set(n.c.now(), setsOf(set, n.attr.Mode != mode), kills, n.c.early.note(set))
+	n.file().Set(n.c.now(), setsOf(set), kills, n.c.early.note(set))
 	if n.setting > 0 {
 		n.enqueueSets()
 	}
@@ -171,14 +170,10 @@ func (n *node) setAttrs(set *wire.SetAttr) {
 	}
 }
 
-// setsOf says what a Commit must carry for a SetAttr of a file. A mode that it has left alone stays out: it would
-// undo another mount's chmod if W is lost and regained.
-func setsOf(set *wire.SetAttr, modeChanged bool) uint32 {
-	sets := set.Valid & (wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime)
-	if modeChanged {
-		sets |= wire.SetMode
-	}
-	return sets
+// setsOf says what a Commit must carry for a SetAttr of a file. A mode that has only lost suid or sgid stays out: it
+// would undo another mount's chmod if W is lost and regained.
+func setsOf(set *wire.SetAttr) uint32 {
+	return set.Valid & (wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime)
 }
 
 // tell makes the master know what was set early on a file, so that a change

@@ -219,11 +219,16 @@ func (f *File) Changed(now int64, grown bool) {
 	f.say(Queue)
 }
 
-// Killed notes that suid, sgid and capabilities were cleared here.
+// Killed notes that capabilities were cleared here. The master gets the mode that the file has here.
 func (f *File) Killed(now int64) {
+	f.KilledIDs(now)
+	f.sets |= wire.SetMode
+}
+
+// KilledIDs notes that suid, sgid and capabilities were cleared here. The master clears them from the mode that it has.
+func (f *File) KilledIDs(now int64) {
 	f.Changed(now, false)
 	f.kill = true
-	f.sets |= wire.SetMode // kill alone takes suid and sgid at the master
 }
 
 // Set notes attributes that were set here, with their intent. kill: they clear suid, sgid and capabilities.

@@ -126,7 +126,8 @@ func (f *Inode) learn(a *inode.Attr) {
 			attr.Ctime, attr.Blocks = max(local.Ctime, a.Ctime), max(local.Blocks, a.Blocks)
 			sets, kill := d.Local()
 			if kill {
-				attr.Mode, attr.Flags = local.Mode, local.Flags
+				attr.Kill(true)
+				attr.Flags = local.Flags
 			}
 			attr.Take(sets, &local)
 		}
