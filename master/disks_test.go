@@ -266,7 +266,7 @@ func TestDisksBesideAnOlderMaster(t *testing.T) {
 	lead := c.leader()
 	other := c.other(lead)
 	id := other.cfg.ID
-	c.kill(other)
+	c.silence(other, lead)
 	old, err := link.Dial(t.Context(), "tcp", lead.cfg.RaftAddr, link.Config{
 		Key: testKey, Role: wire.RoleVoter, Want: wire.RoleVoter, Log: lead.cfg.Log, Name: func() string { return fmt.Sprint(id) },
 		Omit: wire.Supported,

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/metalog"
+	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/ports"
 	"github.com/varvefs/varve/wire"
@@ -92,6 +94,17 @@ func (c *trio) stop() {
 func (c *trio) kill(m *Master) {
 	delete(c.masters, m.cfg.ID)
 	kill(m)
+}
+
+// silence kills m, and waits until lead has read its last beat. That would replace the single beat of a fake successor.
+func (c *trio) silence(m, lead *Master) {
+	c.t.Helper()
+	connected := func() bool {
+		return slices.ContainsFunc(lead.loop.net.Beats(), func(b voters.Beat) bool { return b.ID == m.cfg.ID && b.Keys != nil })
+	}
+	eventually(c.t, "the leader hears the standby", connected)
+	c.kill(m)
+	eventually(c.t, "its connection has ended", func() bool { return !connected() })
 }
 
 // leader waits until one master leads and serves.
@@ -733,7 +746,7 @@ func TestWithAnOlderMaster(t *testing.T) {
 	}
 	other := c.other(lead)
 	id := other.cfg.ID
-	c.kill(other)
+	c.silence(other, lead)
 	old, err := link.Dial(t.Context(), "tcp", lead.cfg.RaftAddr, link.Config{
 		Key: testKey, Role: wire.RoleVoter, Want: wire.RoleVoter, Client: "varve older", Log: lead.cfg.Log,
 		Name: func() string { return fmt.Sprint(id) }, Omit: wire.Supported,
