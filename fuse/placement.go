@@ -6,7 +6,6 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/proc"
 )
 
@@ -16,6 +15,7 @@ import (
 //
 //   - with O_APPEND, if the offset is not where the kernel would append;
 //   - for the first writes after another mount may have changed the size, if their offset can be the kernel's size;
+//   - for later ones, if their offset is known to be that, and the file has another size;
 //   - for every write, once the handle was seen with one of those flags.
 type placement struct {
 	mu      sync.Mutex // held while /proc is asked, since the answer counts for the other parts of that call
@@ -23,6 +23,7 @@ type placement struct {
 	top     int64      // the greatest end of a WRITE in this epoch; the kernel's size is no less, or right
 	changes uint32     // of the file's epoch, as last seen
 	asks    int        // so many more writes are looked at
+	hidden  bool       // /proc has not shown a write of this epoch
 	flagged bool
 }
 
@@ -37,38 +38,42 @@ func (p *placement) wrote(off, at int64, n uint32) {
 }
 
 // doubts reports whether a WRITE's offset and flags may mislead. mu is held.
-func (p *placement) doubts(file *client.File, off int64, appends bool) bool {
+func (p *placement) doubts(h *handle, off int64, appends bool) bool {
 	switch {
 	case p.flagged, p.asks > 0 && p.top == 0:
 		return true
-	case !appends && (p.asks == 0 || off < p.top):
+	case !appends && (p.changes == 0 || p.hidden || off < p.top):
 		return false
 	}
-	size, shared := file.KnownSize()
+	size, shared := h.file.KnownSize()
+	if !appends && p.asks == 0 {
+		low, high := h.open.LockedSize()
+		return !shared && off != size && low == off && high == off
+	}
 	return shared || off != size && (!appends || off != size-p.lag)
 }
 
 // appends reports whether a WRITE appends. That holds within the client's epoch, or in any if that is 0.
-func (p *placement) appends(file *client.File, in *gofuse.WriteIn, data [][]byte) (appends bool, epoch uint32) {
+func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appends bool, epoch uint32) {
 	opposite := uint32(unix.RWF_APPEND)
 	if appends = in.Flags&unix.O_APPEND != 0; appends {
 		opposite = unix.RWF_NOAPPEND
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if epoch = file.Epoch(); epoch-1 != p.changes {
-		p.changes, p.asks, p.top = epoch-1, asksPerEpoch, 0
+	if epoch = h.file.Epoch(); epoch-1 != p.changes {
+		p.changes, p.asks, p.top, p.hidden = epoch-1, asksPerEpoch, 0, false
 	}
-	if !p.doubts(file, int64(in.Offset), appends) {
+	if !p.doubts(h, int64(in.Offset), appends) {
 		return appends, epoch
 	}
 	writes := proc.WritesOf(in.Pid)
 	if p.asks = max(p.asks-1, 0); len(writes) == 0 {
-		p.asks = 0
+		p.asks, p.hidden = 0, true
 	}
 	for _, w := range writes {
 		// The thread of an asynchronous write may have gone on to another call.
-		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(file.Ino()), data[0])) {
+		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(h.Ino), data[0])) {
 			p.flagged = true
 			return !appends, 0
 		}

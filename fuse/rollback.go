@@ -41,7 +41,7 @@ func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn) 
 	if h == nil {
 		return false
 	}
-	if !h.open.MayTruncateFrom(int64(in.Size)) {
+	if low, high := h.open.LockedSize(); int64(in.Size) < low || int64(in.Size) > high {
 		return false
 	}
 	n, err := f.client.GetAttr(ctx, h.Ino)

@@ -53,7 +53,7 @@ func (f *fileSystem) placeAndWrite(
 	at = int64(in.Offset)
 	err := client.ErrEpoch
 	for errors.Is(err, client.ErrEpoch) {
-		if w.Append, w.Epoch = h.placement.appends(h.file, in, data); !w.Append {
+		if w.Append, w.Epoch = h.placement.appends(h, in, data); !w.Append {
 			w.PartOf = f.unseenAppend(h, in)
 			written, err = writePieces(ctx, h, in, data, w)
 			continue

@@ -133,6 +133,19 @@ func TestAppendsByFlag(t *testing.T) {
 		must(t, err)
 		wantText(t, b.Path, head+old)
 	})
+	t.Run("AfterWritesAtTheOldEnd", func(t *testing.T) {
+		a, b := p.at("followed")
+		write(t, a, "a")
+		f := open(t, a, os.O_WRONLY)
+		must(t, appendText(b, strings.Repeat("b", 60), os.O_APPEND))
+		for off := range int64(50) {
+			_, err := f.WriteAt([]byte("a"), off)
+			must(t, err)
+		}
+		_, err := unix.Pwritev2(int(f.Fd()), [][]byte{[]byte("!")}, 0, unix.RWF_APPEND)
+		must(t, err)
+		wantText(t, b, strings.Repeat("a", 50)+strings.Repeat("b", 11)+"!")
+	})
 	t.Run("AfterOverwrites", func(t *testing.T) {
 		a, b := p.at("mixed")
 		write(t, a, "head ")

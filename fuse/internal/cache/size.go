@@ -101,12 +101,11 @@ func (q *Question) commit(a isize.Attr) (ok bool) {
 // ForgetSize notes that the kernel may have any size and mode.
 func (o *Inode) ForgetSize() { o.withoutRaise(o.size.Forget) }
 
-// MayTruncateFrom says, during a truncation, whether the kernel may have this size.
-func (o *Inode) MayTruncateFrom(size int64) bool {
+// LockedSize returns bounds of the kernel's size, in a request for which the kernel holds the inode's lock.
+func (o *Inode) LockedSize() (low, high int64) {
 	s := o.sizeNow()
 	s.Ask(isize.Truncate, 0) // earlier writes have raised it by now
-	low, high := s.Bounds()
-	return low <= size && size <= high
+	return s.Bounds()
 }
 
 // MayHoldMore says whether pages may have bytes past the kernel's size. The inode is nil if it is not open.
