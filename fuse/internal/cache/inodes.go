@@ -44,8 +44,9 @@ type Inode struct {
 	grants      grants
 	pages       pages
 	size        isize.State
-	refresh     *OwnCall  // that has not loaded its attributes yet
-	unreachable time.Time // when an OwnCall has last failed to open it
+	calls       []*OwnCall // under way
+	refresh     *OwnCall   // that has not loaded its attributes yet
+	unreachable time.Time  // when an OwnCall has last failed to open it
 	late        late
 	saved       savedInode
 

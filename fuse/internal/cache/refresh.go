@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,6 +92,7 @@ func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeade
 	if kind == isize.SetAttr {
 		o.refresh = c
 	}
+	o.calls = append(o.calls, c)
 	threads := append([]uint32{asker.Pid, o.threads.writer}, o.threads.readers...)
 	n.background.Add(1)
 	go func() {
@@ -100,9 +102,33 @@ func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeade
 			c.err = n.call(c, threads)
 		}
 		c.seal()
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.calls = slices.DeleteFunc(o.calls, func(other *OwnCall) bool { return other == c })
 		close(c.done)
 	}()
 	return c
+}
+
+// AwaitOwnCalls precedes the answer to a close. An OwnCall can outlast its request, and its descriptor would make an
+// umount fail. So would one that read-ahead is about to begin; begun returns when earlier READs are known.
+func (o *Inode) AwaitOwnCalls(ctx context.Context, begun func()) {
+	if o.MayHoldMore() {
+		begun()
+		o.mu.Lock()
+		reads := slices.Clone(o.pages.reads)
+		o.mu.Unlock()
+		until := time.Now().Add(Patience)
+		for _, r := range reads {
+			poll(ctx, r.done, time.Until(until), func() bool { return ctx.Err() != nil })
+		}
+	}
+	o.mu.Lock()
+	calls := slices.Clone(o.calls)
+	o.mu.Unlock()
+	for _, c := range calls { // the program that is changing the file has yet to close it
+		poll(ctx, c.done, Patience, func() bool { return c.over() || o.sizeNow().Changing() })
+	}
 }
 
 func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
