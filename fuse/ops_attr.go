@@ -94,7 +94,8 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
-	if f.rollsBack(ctx, in) {
+	set := setAttr(in)
+	if f.rollsBack(ctx, in, &set) {
 		return gofuse.EINTR
 	}
 	if code = f.permitsSet(ctx, in); code != gofuse.OK {
@@ -114,7 +115,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	q := f.inodes.Question(ino, kind, &in.InHeader)
 	var n client.Node
 	err := f.change(ctx, in.NodeId, func() (err error) {
-		n, err = f.applySetAttr(ctx, ino, in)
+		n, err = f.applySetAttr(ctx, ino, in, set)
 		return err
 	})
 	if err == nil {
@@ -135,16 +136,16 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	return gofuse.OK
 }
 
-func (f *fileSystem) applySetAttr(ctx *transport.Request, ino inode.Ino, in *gofuse.SetAttrIn) (client.Node, error) {
+func (f *fileSystem) applySetAttr(ctx *transport.Request, ino inode.Ino, in *gofuse.SetAttrIn, set wire.SetAttr) (client.Node, error) {
 	if in.Valid&(gofuse.FATTR_SIZE|gofuse.FATTR_UID|gofuse.FATTR_GID) != 0 && in.Valid&gofuse.FATTR_MODE == 0 {
 		if err := f.killSgid(ctx, ino, &in.InHeader); err != nil {
 			return client.Node{}, err
 		}
 	}
 	if h := f.open.file(in.Fh); h != nil && in.Valid&gofuse.FATTR_FH != 0 {
-		return h.file.SetAttr(ctx, setAttr(in))
+		return h.file.SetAttr(ctx, set)
 	}
-	return f.client.SetAttr(ctx, ino, setAttr(in))
+	return f.client.SetAttr(ctx, ino, set)
 }
 
 // setAttr translates the kernel's request. FATTR_CTIME is not looked at: it

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // When an asynchronous or direct write fails behind the size that the kernel knows, fuse_direct_IO truncates the file to
@@ -22,8 +23,9 @@ import (
 //
 // A rollback gets EINTR, which the kernel ignores. A program that got it by mistake would know, and can try again.
 
-// rollsBack reports whether a SETATTR is such a rollback.
-func (f *fileSystem) rollsBack(ctx *transport.Request, in *gofuse.SetAttrIn) bool {
+// rollsBack reports whether a SETATTR is such a rollback. If it may be one but names the size that the file has, set loses
+// that size: a truncation would change only the time now, and a moment later it might cut off an append.
+func (f *fileSystem) rollsBack(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) bool {
 	if in.Valid&^(gofuse.FATTR_LOCKOWNER|gofuse.FATTR_KILL_SUIDGID) != gofuse.FATTR_SIZE|gofuse.FATTR_FH {
 		return false
 	}
@@ -32,11 +34,11 @@ func (f *fileSystem) rollsBack(ctx *transport.Request, in *gofuse.SetAttrIn) boo
 	if writes, known := proc.TruncatesInWrite(in.Pid); known {
 		return writes
 	}
-	return f.inCallOf(failed, in.NodeId) || proc.FateOfThread(in.Pid) == proc.Killed || f.namesOldSize(ctx, in)
+	return f.inCallOf(failed, in.NodeId) || proc.FateOfThread(in.Pid) == proc.Killed || f.namesOldSize(ctx, in, set)
 }
 
 // namesOldSize reports whether a truncation may be to the kernel's size, while the file is longer.
-func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn) bool {
+func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) bool {
 	h := f.open.file(in.Fh)
 	if h == nil {
 		return false
@@ -45,7 +47,11 @@ func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn) 
 		return false
 	}
 	n, err := f.client.GetAttr(ctx, h.Ino)
-	if err != nil || n.Attr.Size <= in.Size {
+	if err != nil || n.Attr.Size < in.Size {
+		return false
+	}
+	if n.Attr.Size == in.Size {
+		set.Valid = set.Valid&^wire.SetSize | wire.SetMtimeNow
 		return false
 	}
 	_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader))) // for a second attempt

@@ -61,6 +61,23 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 			wantText(t, b.Path, "synced")
 		})
 
+		eachCall(t, p, "aio,EFAULT/O_DIRECT$", func(t *testing.T, r *calls.Row, a, b *calls.File) {
+			const records = 200
+			var appender sync.WaitGroup
+			defer appender.Wait()
+			for range records {
+				appender.Go(func() {
+					if err := appendText(b.Path, "r", os.O_APPEND); err != nil {
+						t.Error(err)
+					}
+				})
+				_, err := a.Do(r, calls.Args{N: 4096})
+				must(t, err)
+				appender.Wait()
+			}
+			wantText(t, b.Path, strings.Repeat("r", records))
+		})
+
 		// A program's own truncation to that size counts, also right after a failed write.
 		a, b := p.at("cut")
 		fd := int(open(t, a, os.O_CREATE|os.O_WRONLY|unix.O_DIRECT).Fd())
