@@ -121,7 +121,7 @@ func (f *tree) Open(_ <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) g
 
 func (f *tree) Read(_ <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
 	o := f.n.Inodes.Get(inode.Ino(in.NodeId))
-	io := o.BeginRead(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(len(buf))}, gofuse.InHeader{}, func() {})
+	io := o.BeginRead(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(len(buf))}, &gofuse.ReadIn{}, func() {})
 	f.Enter("read")
 	buf = buf[:min(len(buf), max(0, int(f.size.Load())-int(in.Offset)))]
 	clear(buf)

@@ -48,7 +48,7 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 	}
 	r.ctx = f.context(nil, &in.InHeader)
 	if in.ReadFlags&gofuse.READ_LOCKOWNER == 0 { // else a program gets the answer itself
-		r.page = r.h.open.BeginRead(cache.Span{Off: r.off, End: r.off + int64(len(buf))}, in.InHeader, r.ctx.Waits)
+		r.page = r.h.open.BeginRead(cache.Span{Off: r.off, End: r.off + int64(len(buf))}, in, r.ctx.Waits)
 		if state.InTrash(in.NodeId) {
 			r.h.open.ReadInTrash()
 		}

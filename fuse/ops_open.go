@@ -256,7 +256,7 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 	if who := (state.Owner{ID: in.LockOwner}); h.open.Locks.Disown(who) {
 		f.unlock(transport.Steady{Request: ctx}, h, who)
 	}
-	h.open.AwaitOwnCalls(ctx, func() { f.calls.AwaitBegun(in.Unique) })
+	h.open.AwaitOwnCalls(ctx, in.Fh, func() { f.calls.AwaitBegun(in.Unique) })
 	return code
 }
 

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/status"
 )
 
 // placement decides which WRITEs of a handle append. They have the flags of the descriptor, but not RWF_APPEND or
@@ -53,8 +54,9 @@ func (p *placement) doubts(h *handle, off int64, appends bool) bool {
 	return shared || off != size && (!appends || off != size-p.lag)
 }
 
-// appends reports whether a WRITE appends. That holds within the client's epoch, or in any if that is 0.
-func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appends bool, epoch uint32) {
+// appends reports whether a WRITE appends. That holds within the client's epoch, or in any if that is 0. It fails
+// rather than guess for a handle that is known to use the flags.
+func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appends bool, epoch uint32, _ error) {
 	opposite := uint32(unix.RWF_APPEND)
 	if appends = in.Flags&unix.O_APPEND != 0; appends {
 		opposite = unix.RWF_NOAPPEND
@@ -65,18 +67,21 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 		p.changes, p.asks, p.top, p.hidden = epoch-1, asksPerEpoch, 0, false
 	}
 	if !p.doubts(h, int64(in.Offset), appends) {
-		return appends, epoch
+		return appends, epoch, nil
 	}
-	writes := proc.WritesOf(in.Pid)
-	if p.asks = max(p.asks-1, 0); len(writes) == 0 {
+	writes, locked := proc.WritesOf(in.Pid)
+	if p.asks = max(p.asks-1, 0); len(writes) == 0 && !locked {
 		p.asks, p.hidden = 0, true
 	}
 	for _, w := range writes {
 		// The thread of an asynchronous write may have gone on to another call.
 		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(h.Ino), data[0])) {
 			p.flagged = true
-			return !appends, 0
+			return !appends, 0, nil
 		}
 	}
-	return appends, 0
+	if locked && p.flagged {
+		return false, 0, status.Interrupted
+	}
+	return appends, 0, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/rights"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -35,8 +36,13 @@ func (f *fileSystem) told(h *gofuse.InHeader, a *inode.Attr) {
 // refreshRights gives the kernel a new mode or owner of a file that is not open. Beside a writer on another mount a
 // revocation is likely to overtake the answer, and a refusal by the old copy would never reach this mount.
 func (f *fileSystem) refreshRights(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) {
-	if a.Kind == inode.File && f.copies.Doubted(a.Ino) && !removedFile(a) && !f.inodes.Get(a.Ino).HasHandles() {
+	if a.Kind != inode.File || !f.copies.NeedsRefresh(a.Ino) || removedFile(a) || f.inodes.Get(a.Ino).HasHandles() {
+		return
+	}
+	// If the caller holds the inode's lock, the refresh would follow its call, and keep the mount busy.
+	if ctx.Waits(); proc.HoldsNoFileLock(h.Pid) || f.barriers.begin(h.NodeId).passed() {
 		f.notify.Refresh(ctx, a.Ino, h)
+		f.copies.Refreshed(a)
 	}
 }
 

@@ -3,6 +3,7 @@ package fuse
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -34,7 +35,12 @@ func Remount(dir, words string) error {
 	if err := refuseFixed(abs, now.ShownChange(&next)); err != nil {
 		return err
 	}
-	err = unix.Mount("", abs, "", unix.MS_REMOUNT|next.MountFlags(), "")
+	for begin := time.Now(); ; time.Sleep(unmountPause) { // a cache.OwnCall counts as a writer
+		err = unix.Mount("", abs, "", unix.MS_REMOUNT|next.MountFlags(), "")
+		if !errors.Is(err, unix.EBUSY) || time.Since(begin) > unmountPatience {
+			break
+		}
+	}
 	switch {
 	case errors.Is(err, unix.EPERM):
 		return fmt.Errorf("remount %s: %w; only root may do that", abs, err)

@@ -58,9 +58,12 @@ func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn, 
 	return true
 }
 
-// beforeTruncation keeps an ftruncate(2) that /proc may not show from being taken for a rollback.
+// beforeTruncation keeps an ftruncate(2) that /proc does not show from being taken for a rollback.
 func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) {
-	if o := f.inodes.Get(a.Ino); o.HasHandles() && o.MayEndBefore(int64(a.Size)) && (h.Pid == 0 || os.Geteuid() != 0) {
+	if o := f.inodes.Get(a.Ino); !o.HasHandles() || !o.MayEndBefore(int64(a.Size)) || h.Pid != 0 && os.Geteuid() == 0 {
+		return
+	}
+	if _, known := proc.TruncatesInWrite(h.Pid); !known {
 		f.notify.Refresh(ctx, a.Ino, h)
 	}
 }

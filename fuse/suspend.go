@@ -21,11 +21,15 @@ const (
 	longestPause = 4 * time.Second
 )
 
+// ownCallPause is how long a pause waits for a cache.OwnCall. No longer one would help if its requests are not read.
+const ownCallPause = 10 * time.Millisecond
+
 // splitTime is after how long an append is taken to have no second half: see client.WriteFlags.More.
 const splitTime = time.Second
 
 var (
 	errNoState = errors.New("a mount without Config.State can have no successor")
+	errOwnCall = errors.New("the mount waits for a request of its own")
 	errBusy    = errors.New("calls of programs do not end; see 'varve status' for what they wait for, and try again")
 )
 
@@ -53,12 +57,14 @@ func (s *Server) Suspend(ctx context.Context) error {
 		if err := cmp.Or(s.fs.store.Err(), s.fs.client.Drain(ctx)); err != nil {
 			return err
 		}
-		if err := s.trySuspend(ctx, limit); err != errBusy {
+		switch err := s.trySuspend(ctx, limit); {
+		case err == errOwnCall:
+			timeout.Within(ownCallPause, ctx.Done())
+		case err != errBusy:
 			return err
-		}
-		if s.serveBlockers(ctx, limit/2) {
+		case s.serveBlockers(ctx, limit/2):
 			limit = min(2*limit, longestPause)
-		} else {
+		default:
 			limit = firstPause
 		}
 		if ctx.Err() != nil {
@@ -98,6 +104,9 @@ func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error
 		quiet = pause.Quiet() && s.fs.notify.Idle() && s.fs.failed.over()
 		if (quiet || time.Since(begin) > firstPause) && slices.ContainsFunc(s.fs.open.all(), halfWritten) {
 			return errBusy
+		}
+		if !quiet && time.Since(begin) > ownCallPause && s.fs.notify.Calling() {
+			return errOwnCall
 		}
 		if !quiet && (time.Since(begin) > limit || timeout.Within(time.Millisecond, ctx.Done())) {
 			return errBusy

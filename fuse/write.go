@@ -2,10 +2,6 @@ package fuse
 
 import (
 	"errors"
-	"os"
-	"strconv"
-	"strings"
-	"sync"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -53,7 +49,10 @@ func (f *fileSystem) placeAndWrite(
 	at = int64(in.Offset)
 	err := client.ErrEpoch
 	for errors.Is(err, client.ErrEpoch) {
-		if w.Append, w.Epoch = h.placement.appends(h, in, data); !w.Append {
+		if w.Append, w.Epoch, err = h.placement.appends(h, in, data); err != nil {
+			break
+		}
+		if !w.Append {
 			w.PartOf = f.unseenAppend(h, in)
 			written, err = writePieces(ctx, h, in, data, w)
 			continue
@@ -76,7 +75,7 @@ func (f *fileSystem) placeAndWrite(
 // unseenAppend returns the call of a WRITE at the end of the file of which more may follow, or nil. It may have RWF_APPEND.
 func (f *fileSystem) unseenAppend(h *handle, in *gofuse.WriteIn) client.Syscall {
 	off, size := int64(in.Offset), int64(in.Size)
-	if isDirect(in) && size < requestPages() || !isDirect(in) && (off+size)%cache.PageSize != 0 {
+	if isDirect(in) && size < transport.RequestPages() || !isDirect(in) && (off+size)%cache.PageSize != 0 {
 		return nil
 	}
 	if end, shared := h.file.KnownSize(); shared || end != off {
@@ -97,7 +96,7 @@ func (f *fileSystem) appendPart(
 		h.split.Store(new(time.Now()))
 	}
 	switch w.Where = &call.at; {
-	case isDirect(in) && size < requestPages(): // it is the last part
+	case isDirect(in) && size < transport.RequestPages(): // it is the last part
 	case f.barriers.work(in.NodeId):
 		w.PartOf = call
 	default:
@@ -106,16 +105,6 @@ func (f *fileSystem) appendPart(
 	written, err = writePieces(ctx, h, in, data, w)
 	return call.at, written, err
 }
-
-// requestPages is after how many pages the kernel ends a request. Each buffer of a direct write takes one at least.
-var requestPages = sync.OnceValue(func() int64 {
-	pages := abi.MaxRequest / cache.PageSize
-	text, _ := os.ReadFile("/proc/sys/fs/fuse/max_pages_limit")
-	if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
-		return min(pages, limit)
-	}
-	return pages
-})
 
 // endAppend tells the client of a request for which the kernel holds the inode's lock. No append is under way then,
 // and no barrier can pass.

@@ -62,7 +62,7 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 		})
 
 		eachCall(t, p, "aio,EFAULT/O_DIRECT$", func(t *testing.T, r *calls.Row, a, b *calls.File) {
-			const records = 200
+			const records = 100
 			var appender sync.WaitGroup
 			defer appender.Wait()
 			for range records {

@@ -18,6 +18,12 @@ func TestNotBusyAfterClose(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.Mount(t)
 	p := pair{m, c.Mount(t)}
+	wantIdle := func(after string) {
+		t.Helper()
+		if err := unix.Unmount(m, unix.MNT_EXPIRE); !errors.Is(err, unix.EAGAIN) { // only marks it, until its next use
+			t.Fatalf("after %s: %v", after, err)
+		}
+	}
 	const size = 1 << 18
 	for name, use := range map[string]func(*os.File) error{
 		"read":       func(f *os.File) error { _, err := unix.Read(int(f.Fd()), make([]byte, size/2)); return err },
@@ -32,11 +38,10 @@ func TestNotBusyAfterClose(t *testing.T) {
 			must(t, os.Truncate(b, 6000))
 			must(t, use(f))
 			must(t, f.Close())
-			// This only marks a mount that is not busy, until its next use.
-			if err := unix.Unmount(m, unix.MNT_EXPIRE); !errors.Is(err, unix.EAGAIN) {
-				t.Errorf("%s, round %d: %v", name, round, err)
-				break
-			}
+			wantIdle(name)
+			must(t, os.Chmod(b, 0o600))
+			must(t, unix.Setxattr(a, "user.x", nil, 0)) // asks for the mode under the inode's lock
+			wantIdle("setxattr")
 		}
 	}
 }

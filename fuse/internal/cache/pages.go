@@ -93,6 +93,7 @@ type PageIO struct {
 	done   chan struct{} // closed when a READ's answer has arrived, a WRITE was carried out
 
 	asker gofuse.InHeader // of a READ
+	fh    uint64          // likewise
 	size  isize.Request   // likewise
 }
 
@@ -118,11 +119,11 @@ func (o *Inode) PageCached() bool {
 // locked. It returns when the WRITEs in the same bytes that are in work have
 // been carried out: the pages which they wrote to may have been dropped since,
 // and with older bytes the reader would not find what it has just written.
-func (o *Inode) BeginRead(s Span, asker gofuse.InHeader, waits func()) *PageIO {
-	io := &PageIO{Span: s, open: o, asker: asker, done: make(chan struct{})}
+func (o *Inode) BeginRead(s Span, in *gofuse.ReadIn, waits func()) *PageIO {
+	io := &PageIO{Span: s, open: o, asker: in.InHeader, fh: in.Fh, done: make(chan struct{})}
 	o.mu.Lock()
-	io.size = o.size.Ask(isize.Read, asker.Pid)
-	o.threads.reads(asker.Pid)
+	io.size = o.size.Ask(isize.Read, in.Pid)
+	o.threads.reads(in.Pid)
 	o.pages.used = true
 	o.grants.grant(&o.grants.pages)
 	o.pages.reads = append(o.pages.reads, io)

@@ -19,7 +19,7 @@ func TestGaps(t *testing.T) {
 	if free, locked := o.gaps(WholeInode, 4096); len(locked) > 0 || !slices.Equal(free, []Span{WholeInode}) {
 		t.Errorf("an idle inode has %v, %v", free, locked)
 	}
-	r := o.BeginRead(Span{10000, 10010}, gofuse.InHeader{}, func() {})
+	r := o.BeginRead(Span{10000, 10010}, &gofuse.ReadIn{}, func() {})
 	w := o.BeginWrite(Span{100, 5000}, false) // only its last page can be locked
 	free, locked := o.gaps(WholeInode, 4096)
 	if want := []Span{{0, 4096}, {12288, math.MaxInt64}}; !slices.Equal(free, want) {
@@ -60,7 +60,7 @@ func TestCut(t *testing.T) {
 	const page, most = 4096, math.MaxInt64
 	f(WholeInode, page, false)
 	f(WholeInode, hugePage, false)
-	o.BeginRead(Span{5 * page, 7 * page}, gofuse.InHeader{}, func() {})
+	o.BeginRead(Span{5 * page, 7 * page}, &gofuse.ReadIn{}, func() {})
 	o.BeginWrite(Span{0, 5*page + 10}, false)
 	o.BeginWrite(Span{5000, 2*page + 1}, false)
 	f(WholeInode, page, true, Span{0, 2 * page}, Span{2 * page, 3 * page}, Span{3 * page, 5 * page}, Span{5 * page, 7 * page}, Span{7 * page, most})
@@ -78,10 +78,10 @@ func TestCut(t *testing.T) {
 func TestReadWaitsForTheWriteBefore(t *testing.T) {
 	o := &Inode{}
 	w := o.BeginWrite(Span{0, 100}, false)
-	other := o.BeginRead(Span{100, 200}, gofuse.InHeader{}, func() {}) // other bytes
+	other := o.BeginRead(Span{100, 200}, &gofuse.ReadIn{}, func() {}) // other bytes
 	other.Arrived()
 	began := make(chan *PageIO)
-	go func() { began <- o.BeginRead(Span{99, 200}, gofuse.InHeader{}, func() {}) }()
+	go func() { began <- o.BeginRead(Span{99, 200}, &gofuse.ReadIn{}, func() {}) }()
 	fusetest.Eventually(t, "the READ is noted", func() bool {
 		_, locked := o.gaps(WholeInode, 4096)
 		return len(locked) == 2
@@ -112,7 +112,7 @@ type pageScript struct {
 func (s *pageScript) drop() { s.o.endDrop(s.o.beginDrop(WholeInode), Span{0, math.MaxInt64}) }
 
 func (s *pageScript) fetch(at Span) {
-	s.read = s.o.BeginRead(at, gofuse.InHeader{}, func() {})
+	s.read = s.o.BeginRead(at, &gofuse.ReadIn{}, func() {})
 	s.read.Fetching()
 }
 

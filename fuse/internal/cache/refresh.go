@@ -26,8 +26,8 @@ type OwnCall struct {
 
 	kind     isize.Kind
 	o        *Inode
-	thread   atomic.Uint32
-	sealed   atomic.Bool // it has the inode's lock, or needs none
+	thread   atomic.Uint32 // in /proc
+	sealed   atomic.Bool   // it has the inode's lock, or needs none
 	answered atomic.Pointer[isize.Request]
 	file     *self.File // nil: not open. Guarded by Inode.mu
 	done     chan struct{}
@@ -46,6 +46,13 @@ func (n *Invalidator) OwnCall(thread uint32) *OwnCall {
 	n.own.mu.RLock()
 	defer n.own.mu.RUnlock()
 	return n.own.byThread[thread]
+}
+
+// Calling says whether an OwnCall is under way.
+func (n *Invalidator) Calling() bool {
+	n.own.mu.RLock()
+	defer n.own.mu.RUnlock()
+	return len(n.own.byThread) > 0
 }
 
 func (t *ownCalls) set(thread uint32, c *OwnCall) {
@@ -111,23 +118,23 @@ func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeade
 }
 
 // AwaitOwnCalls precedes the answer to a close. An OwnCall can outlast its request, and its descriptor would make an
-// umount fail. So would one that read-ahead is about to begin; begun returns when earlier READs are known.
-func (o *Inode) AwaitOwnCalls(ctx context.Context, begun func()) {
+// umount fail. So would one that the handle's read-ahead is about to begin; begun returns when earlier READs are known.
+func (o *Inode) AwaitOwnCalls(ctx context.Context, fh uint64, begun func()) {
+	until := time.Now().Add(Patience)
 	if o.MayHoldMore() {
 		begun()
 		o.mu.Lock()
 		reads := slices.Clone(o.pages.reads)
 		o.mu.Unlock()
-		until := time.Now().Add(Patience)
 		for _, r := range reads {
-			poll(ctx, r.done, time.Until(until), func() bool { return ctx.Err() != nil })
+			poll(ctx, r.done, time.Until(until), func() bool { return r.fh != fh || ctx.Err() != nil })
 		}
 	}
 	o.mu.Lock()
 	calls := slices.Clone(o.calls)
 	o.mu.Unlock()
-	for _, c := range calls { // the program that is changing the file has yet to close it
-		poll(ctx, c.done, Patience, func() bool { return c.over() || o.sizeNow().Changing() })
+	for _, c := range calls { // a program that is changing the file has yet to close it
+		poll(ctx, c.done, time.Until(until), func() bool { return c.over() || o.sizeNow().Changing() })
 	}
 }
 
@@ -148,7 +155,7 @@ func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
 	defer file.Close()
 	o.withoutRaise(func() { c.file = &file })
 	defer o.withoutRaise(func() { c.file = nil })
-	if c.thread.Store(thread); c.kind == isize.Revalidation {
+	if c.thread.Store(proc.OwnThread()); c.kind == isize.Revalidation {
 		return n.revalidate(c, file)
 	}
 	err = file.SetAttr()

@@ -29,7 +29,7 @@ func TestAroundUnfilled(t *testing.T) {
 	write(Span{page, page + 10}, "a part of a page that a write has filled")
 	write(Span{3 * page, 4 * page}, "a whole page")
 
-	r := o.BeginRead(Span{5 * page, 7 * page}, gofuse.InHeader{}, func() {})
+	r := o.BeginRead(Span{5 * page, 7 * page}, &gofuse.ReadIn{}, func() {})
 	r.Fetching()
 	want("a READ that fetches", Span{0, 5 * page}, Span{7 * page, math.MaxInt64})
 	begun := o.beginDrop(WholeInode)

@@ -4,11 +4,22 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"path"
 	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
+
+// OwnThread returns the caller's number in /proc, which may belong to an outer PID namespace.
+func OwnThread() uint32 {
+	link, _ := os.Readlink("/proc/thread-self")
+	if n, err := strconv.ParseUint(path.Base(link), 10, 32); err == nil {
+		return uint32(n)
+	}
+	return uint32(unix.Gettid())
+}
 
 // stateOf returns the letter of a thread's state, or 0 if it cannot be seen.
 func stateOf(thread uint32) byte {

@@ -50,12 +50,11 @@ func sleepingCall(thread uint32) string {
 		if text := readOf(thread, "syscall"); !bytes.HasPrefix(text, []byte("running")) {
 			return string(text)
 		}
-		word, _, _ := bytes.Cut(readOf(thread, "schedstat"), []byte(" "))
-		ran, _ := strconv.ParseInt(string(word), 10, 64)
+		ran, _ := RunTime(thread)
 		if first == 0 {
-			first = time.Duration(ran)
+			first = ran
 		}
-		if time.Duration(ran)-first > runsMost || ran == 0 && pause > runsMost {
+		if ran-first > runsMost || ran == 0 && pause > runsMost {
 			break
 		}
 		_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(pause))), nil) // time.Sleep takes a millisecond
@@ -76,10 +75,11 @@ type Write struct {
 const vectorMost = 1024
 
 // WritesOf lists the writes of the system call in which a thread sleeps. Those of io_uring cannot be seen.
-func WritesOf(thread uint32) []Write {
+// locked: the list is incomplete, since the thread's memory cannot be read just now.
+func WritesOf(thread uint32) (writes []Write, locked bool) {
 	nr, args, ok := ParseCall(sleepingCall(thread))
 	if !ok {
-		return nil
+		return nil, false
 	}
 	w := Write{thread: thread, fd: uint32(args[0]), at: args[1], count: args[2]}
 	switch nr {
@@ -90,19 +90,22 @@ func WritesOf(thread uint32) []Write {
 		w.vectored, w.Flags = true, uint32(args[5])
 	case unix.SYS_IO_SUBMIT:
 		return submitted(thread, args[2], min(args[1], vectorMost))
+	case unix.SYS_SENDFILE, unix.SYS_SPLICE, unix.SYS_COPY_FILE_RANGE:
+		w = Write{} // they have no flags
 	default:
-		return nil
+		return nil, false
 	}
-	return []Write{w}
+	return []Write{w}, false
 }
 
 // submitted reads the writes among so many pointers to a struct iocb.
-func submitted(thread uint32, at, count uint64) (writes []Write) {
+func submitted(thread uint32, at, count uint64) (writes []Write, locked bool) {
 	const iocbSize, pwrite, pwritev = 64, 1, 8
 	order := binary.NativeEndian
-	for p := range slices.Chunk(memoryOf(thread, span(at, 8*count)), 8) {
-		b := memoryOf(thread, span(order.Uint64(p), iocbSize))
-		if b == nil {
+	pointers, locked := memoryOf(thread, span(at, 8*count))
+	for p := range slices.Chunk(pointers, 8) {
+		var b []byte
+		if b, locked = memoryOf(thread, span(order.Uint64(p), iocbSize)); b == nil {
 			break
 		}
 		if op := order.Uint16(b[16:]); op == pwrite || op == pwritev {
@@ -112,7 +115,7 @@ func submitted(thread uint32, at, count uint64) (writes []Write) {
 			})
 		}
 	}
-	return writes
+	return writes, locked
 }
 
 func span(at, length uint64) unix.RemoteIovec {
@@ -131,22 +134,22 @@ func lengthOf(spans []unix.RemoteIovec) (n uint64) {
 const memoryPatience = 200 * time.Millisecond
 
 // memoryOf reads the memory of a thread: all that is asked for, or nothing.
-func memoryOf(thread uint32, spans ...unix.RemoteIovec) []byte {
+func memoryOf(thread uint32, spans ...unix.RemoteIovec) (_ []byte, locked bool) {
 	var memory []byte
 	reader, done := make(chan uint32, 1), make(chan struct{})
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		reader <- uint32(unix.Gettid())
+		reader <- OwnThread()
 		memory = readMemory(thread, spans)
 		close(done)
 	}()
 	for own := <-reader; !timeout.Within(memoryPatience, done); {
 		if !Runnable(own) && !timeout.Within(memoryPatience/4, done) {
-			return nil
+			return nil, true
 		}
 	}
-	return memory
+	return memory, false
 }
 
 func readMemory(thread uint32, spans []unix.RemoteIovec) []byte {
@@ -166,7 +169,8 @@ func (w Write) buffers() (spans []unix.RemoteIovec) {
 	if !w.vectored {
 		return []unix.RemoteIovec{span(w.at, w.count)}
 	}
-	for v := range slices.Chunk(memoryOf(w.thread, span(w.at, 16*min(w.count, vectorMost))), 16) {
+	vector, _ := memoryOf(w.thread, span(w.at, 16*min(w.count, vectorMost)))
+	for v := range slices.Chunk(vector, 16) {
 		spans = append(spans, span(binary.NativeEndian.Uint64(v), binary.NativeEndian.Uint64(v[8:])))
 	}
 	return spans
@@ -194,6 +198,6 @@ func (w Write) Has(ino uint64, part []byte) bool {
 	if lengthOf(spans) > comparedMost {
 		return true
 	}
-	memory := memoryOf(w.thread, spans...)
+	memory, _ := memoryOf(w.thread, spans...)
 	return memory == nil || bytes.Contains(memory, part)
 }

@@ -39,6 +39,8 @@ type doubt struct {
 	more    bool      // it may have one that is not among them
 	answers int       // with the last Copy that count towards answersToTake
 	at      time.Time // of the last of those
+
+	refreshed bool // since the last change
 }
 
 const (
@@ -77,7 +79,7 @@ func (c *Copies) Told(a *inode.Attr, how Answer, now func() time.Time) {
 			s.doubts[a.Ino] = d
 			c.doubts.Add(1)
 		}
-		if d.answers = 0; !known || len(d.earlier) == earlierMost {
+		if d.answers, d.refreshed = 0, false; !known || len(d.earlier) == earlierMost {
 			d.more = true
 		} else if !slices.Contains(d.earlier, last) {
 			d.earlier = append(d.earlier, last)
@@ -112,6 +114,27 @@ func (c *Copies) Doubted(ino inode.Ino) bool {
 	s := c.lock(ino)
 	defer s.mu.Unlock()
 	return s.doubts[ino] != nil
+}
+
+// NeedsRefresh reports whether an inode is Doubted, and was not Refreshed since its last change.
+func (c *Copies) NeedsRefresh(ino inode.Ino) bool {
+	if !c.AnyDoubted() {
+		return false
+	}
+	s := c.lock(ino)
+	defer s.mu.Unlock()
+	d := s.doubts[ino]
+	return d != nil && !d.refreshed
+}
+
+// Refreshed notes that the mount has done what it can to give the kernel these attributes. The doubt stays, for calls
+// that the kernel has checked before.
+func (c *Copies) Refreshed(a *inode.Attr) {
+	s := c.lock(a.Ino)
+	defer s.mu.Unlock()
+	if d := s.doubts[a.Ino]; d != nil && s.last[a.Ino] == copyOf(a) {
+		d.refreshed = true
+	}
 }
 
 // AnyDoubted reports whether any inode is Doubted.

@@ -80,3 +80,19 @@ func TestDoubts(t *testing.T) {
 		t.Error("a doubt outlasts its inode")
 	}
 }
+
+func TestOneRefreshForEachChange(t *testing.T) {
+	var c Copies
+	old, changed := &inode.Attr{Ino: 2, Mode: 0o644}, &inode.Attr{Ino: 2, Mode: 0o600}
+	c.Told(old, Answer{}, time.Now)
+	for range 2 {
+		c.Told(changed, Answer{}, time.Now)
+		if c.Refreshed(old); !c.NeedsRefresh(2) {
+			t.Error("a refresh of the earlier mode counts")
+		}
+		if c.Refreshed(changed); c.NeedsRefresh(2) || !c.Doubted(2) {
+			t.Errorf("after a refresh: needs one %v, doubted %v", c.NeedsRefresh(2), c.Doubted(2))
+		}
+		old, changed = changed, old
+	}
+}

@@ -41,15 +41,20 @@ func (m Mount) Open(node uint64, threads []uint32) (File, error) {
 }
 
 func (m Mount) byHandle(node uint64) (File, error) {
-	const handleType = 0x81 // FILEID_INO64_GEN
-	root, err := unix.Open(m.Dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	const handleType = 0x81                                     // FILEID_INO64_GEN
+	top, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0) // asks no other file system that is there, nor autofs
+	if err != nil {
+		return 0, err
+	}
+	defer File(top).Close()
+	if _, ok := m.node(top); !ok {
+		return 0, errCovered
+	}
+	root, err := unix.Openat(top, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
 	}
 	defer File(root).Close()
-	if st, err := File(root).stat(unix.AT_STATX_DONT_SYNC); err != nil || !m.has(&st) {
-		return 0, errCovered
-	}
 	var handle []byte
 	for _, word := range []uint32{uint32(node >> 32), uint32(node), abi.Generation} {
 		handle = binary.NativeEndian.AppendUint32(handle, word)
@@ -66,9 +71,7 @@ func (m Mount) ofThread(node uint64, thread uint32) (File, bool) {
 		if err != nil {
 			continue
 		}
-		var st unix.Statx_t // no attribute that any file system has to ask its server for
-		err = unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
-		if err == nil && m.has(&st) && st.Ino == node {
+		if found, ok := m.node(fd); ok && found == node {
 			return File(fd), true
 		}
 		File(fd).Close()
@@ -76,7 +79,12 @@ func (m Mount) ofThread(node uint64, thread uint32) (File, bool) {
 	return 0, false
 }
 
-func (m Mount) has(st *unix.Statx_t) bool { return st.Dev_major == 0 && st.Dev_minor == m.Connection }
+// node returns that of a descriptor, if it is of this mount. No file system has to ask its server for that.
+func (m Mount) node(fd int) (node uint64, ok bool) {
+	var st unix.Statx_t
+	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
+	return st.Ino, err == nil && st.Dev_major == 0 && st.Dev_minor == m.Connection
+}
 
 func (f File) stat(how int) (st unix.Statx_t, err error) {
 	err = unix.Statx(int(f), "", unix.AT_EMPTY_PATH|how, unix.STATX_BASIC_STATS, &st)

@@ -4,11 +4,15 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
+	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
 )
 
 // sysctlDir has the limits that newer kernels put on every new FUSE mount.
@@ -34,6 +38,15 @@ func fitSysctls(sysctls fs.FS, out *gofuse.InitOut, log *slog.Logger) {
 			"is", pages, "want", out.MaxPages)
 	}
 }
+
+// RequestPages is after how many pages the kernel ends a request. Each buffer of a direct write takes one at least.
+var RequestPages = sync.OnceValue(func() int64 {
+	pages := abi.MaxRequest / int64(os.Getpagesize())
+	if limit := sysctl(os.DirFS(sysctlDir), "max_pages_limit"); limit != 0 {
+		return min(pages, int64(limit))
+	}
+	return pages
+})
 
 // sysctl reads one of them; 0: the kernel lacks it.
 func sysctl(sysctls fs.FS, name string) uint16 {
