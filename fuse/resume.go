@@ -12,6 +12,7 @@ import (
 
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/options"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -39,6 +40,7 @@ func CanResume(cfg Config) error {
 
 // agreed completes cfg, and returns the protocol without what the kernel was not promised.
 func (cfg *Config) agreed(m *state.Mount) *gofuse.MountOptions {
+	(*options.Options)(&cfg.Options).ApplyIgnored()
 	o := cfg.complete()
 	p := protocol(o, !m.MapsAll, cfg.Log)
 	p.ExtraCapabilities |= gofuse.CAP_ATOMIC_O_TRUNC // releases up to 0.5.0 have agreed to it

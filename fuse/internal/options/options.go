@@ -104,6 +104,17 @@ func (o *Options) Apply(words string) error {
 	return nil
 }
 
+// ApplyIgnored reads the ignored words again. An earlier release may have parsed them, before they had an effect.
+func (o *Options) ApplyIgnored() {
+	ignored := o.Ignored
+	o.Ignored = nil
+	for _, hint := range ignored {
+		if word, _, _ := strings.Cut(hint, ": "); o.applyOne(word) != nil {
+			o.Ignored = append(o.Ignored, hint)
+		}
+	}
+}
+
 func (o *Options) applyOne(word string) error {
 	if strings.EqualFold(word, "mfscachemode=DIRECT") { // its other values are hints
 		word = "direct_io"

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -154,4 +155,26 @@ func FuzzParseOptions(f *testing.F) {
 		}
 		SplitMoose(s)
 	})
+}
+
+func TestStrictestFsyncOptionCounts(t *testing.T) {
+	const off = -1
+	for words, want := range map[string]time.Duration{
+		"fsync_on_close,mfsfsyncmintime=5":     0,
+		"mfsfsyncmintime=5,fsync_on_close":     0,
+		"fsync_on_close,mfsfsyncbeforeclose=0": 0,
+		"mfsfsyncmintime=5":                    5 * time.Second,
+		"mfsfsyncbeforeclose=No":               off,
+	} {
+		if o, err := Parse(words); err != nil || o.FsyncOnClose != (want != off) || o.FsyncMinOpen != max(want, 0) {
+			t.Errorf("%s: %v after %v, %v", words, o.FsyncOnClose, o.FsyncMinOpen, err)
+		}
+	}
+}
+
+func TestApplyIgnored(t *testing.T) {
+	o := Options{Ignored: []string{"mfscachemode=DIRECT: caches are right: always", "mfsfsyncbeforeclose: no", "nofail: no"}}
+	if o.ApplyIgnored(); !o.DirectIO || !o.FsyncOnClose || len(o.Ignored) != 1 {
+		t.Errorf("%+v", o)
+	}
 }

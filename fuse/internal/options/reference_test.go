@@ -77,7 +77,7 @@ var notInHelp = map[string]string{
 	"diratime":            "undoes `nodiratime` (default)",
 	"symfollow":           "undoes `nosymfollow` (default)",
 	"sloppy":              "ignore unknown options after this one",
-	"mfsfsyncbeforeclose": "the same as `fsync_on_close`; `=0` turns it off",
+	"mfsfsyncbeforeclose": "the same as `fsync_on_close`; with `=0` it has no effect",
 	"mfsfsyncmintime":     "with `=SECONDS`: `fsync_on_close` for files that were open for at least that long",
 	"context":             "SELinux label of all files",
 	"fscontext":           "SELinux label of the file system",

@@ -130,8 +130,10 @@ var knownOptions = slices.Concat(effects,
 		flag("symfollow", "", func(o *Options) { o.NoSymlinks = false }),
 		flag("sloppy", "", func(o *Options) { o.Sloppy = true }),
 		{name: "mfsfsyncbeforeclose", lax: true, set: func(o *Options, v string) error {
-			o.FsyncOnClose, o.FsyncMinOpen = v != "0", 0
-			return nil
+			if slices.Contains([]string{"0", "no", "false", "off"}, strings.ToLower(v)) {
+				return nil
+			}
+			return setFsyncMinTime(o, "0")
 		}},
 		{name: "mfsfsyncmintime", lax: true, set: setFsyncMinTime},
 		label("context"), label("fscontext"), label("defcontext"), label("rootcontext"),
@@ -169,14 +171,17 @@ func setLocalLock(o *Options, kind string) error {
 	return nil
 }
 
-// setFsyncMinTime reads mfsfsyncmintime, which is fsync_on_close for files that were open for so many seconds.
+// setFsyncMinTime reads mfsfsyncmintime, which is fsync_on_close for files that were open for so many seconds. Of
+// several such options the strictest counts, so that one from an old fstab weakens no new one.
 func setFsyncMinTime(o *Options, seconds string) error {
 	const never = 1e9 // fits a time.Duration
 	n, err := strconv.ParseFloat(cmp.Or(seconds, "0"), 64)
 	if err != nil || math.IsNaN(n) {
 		return fmt.Errorf("is %q, it must be a number of seconds", seconds)
 	}
-	o.FsyncOnClose, o.FsyncMinOpen = true, time.Duration(min(max(n, 0), never)*float64(time.Second))
+	if open := time.Duration(min(max(n, 0), never) * float64(time.Second)); !o.FsyncOnClose || open < o.FsyncMinOpen {
+		o.FsyncOnClose, o.FsyncMinOpen = true, open
+	}
 	return nil
 }
 
