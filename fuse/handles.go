@@ -95,7 +95,8 @@ func (f *fileSystem) closeHandle(h *handle) (err error) {
 
 // handles is the table of what is open. An fh has a generation, so that a RELEASE can be repeated.
 type handles struct {
-	saved *memtable.Table[state.Handle]
+	saved    *memtable.Table[state.Handle]
+	mappable atomic.Int32 // how many are
 
 	mu    sync.RWMutex
 	slots []*handle // by the index of their fh
@@ -115,6 +116,9 @@ func (t *handles) put(fh memtable.Key, h *handle) {
 		t.slots = append(t.slots, nil)
 	}
 	h.fh, t.slots[fh.Index()] = fh, h
+	if h.mappable() {
+		t.mappable.Add(1)
+	}
 }
 
 // get finds what fh names, nil when it names nothing.
@@ -148,6 +152,9 @@ func (t *handles) remove(h *handle) {
 	defer t.mu.Unlock()
 	t.slots[h.fh.Index()] = nil
 	t.saved.Remove(h.fh)
+	if h.mappable() {
+		t.mappable.Add(-1)
+	}
 }
 
 // len is the number of open handles.

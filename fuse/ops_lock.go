@@ -9,8 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/abi"
-	"github.com/varvefs/varve/fuse/internal/cache"
-	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -116,7 +114,7 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	}
 	locked := state.Range{First: l.Start, Last: l.End}
 	if l.Type != wire.LockWrite && h.open.Locks.Exclusive(who, locked) {
-		f.writeStores(ctx, h, in.Pid)
+		f.writeStores(ctx, h.Ino, in.Pid)
 	}
 	_, err := h.file.Lock(ctx, l)
 	if err == nil && l.Type == wire.LockWrite {
@@ -134,23 +132,6 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 		f.removers.Locked(in.Pid, h.Ino, l.Type == wire.LockWrite)
 	}
 	return abi.StatusOfInode(err)
-}
-
-// writeStores hands what a thread's process has stored into its mappings of a file to the client, where the next holder
-// of its lock finds it. The kernel writes such pages only when it drops them, and does not say whether a file is mapped.
-func (f *fileSystem) writeStores(ctx context.Context, h *handle, thread uint32) {
-	if h.open.MayBeMapped() {
-		mappings, err := proc.Mappings(thread, f.store.Mount.Connection)
-		if err != nil { // as in another namespace of processes
-			f.notify.Pages(h.open, cache.WholeInode)
-		}
-		for _, m := range mappings {
-			if m.Ino == uint64(h.Ino) {
-				f.notify.Pages(h.open, cache.Span{Off: m.Off, End: m.End})
-			}
-		}
-	}
-	h.open.Stored(context.WithoutCancel(ctx)) // an interrupted SETLKW gives the lock up all the same
 }
 
 // unlock frees all that an owner has locked in a file that is closed, for which the kernel has written its pages.

@@ -12,13 +12,13 @@ import (
 // so the mapped pages must have been written.
 func TestInterruptedUnlockWaitsForMappedPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &handle{open: new(cache.Inode)}
-		write := h.open.BeginWrite(cache.Span{End: cache.PageSize}, true)
+		f := &fileSystem{inodes: cache.NewInvalidator().Inodes}
+		write := f.inodes.Open(2).BeginWrite(cache.Span{End: cache.PageSize}, true)
 		ctx, interrupt := context.WithCancel(t.Context())
 		interrupt()
 		returned := make(chan struct{})
 		go func() {
-			new(fileSystem).writeStores(ctx, h, 0)
+			f.writeStores(ctx, 2, 0)
 			close(returned)
 		}()
 		synctest.Wait()

@@ -84,6 +84,7 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	if code != gofuse.OK {
 		return code
 	}
+	f.writeStores(ctx, ino, in.Pid)
 	f.dirs.BeginChange(parent)
 	n, err := f.client.Link(ctx, ino, parent, name)
 	cacheable := f.dirs.EndChange(parent)
@@ -150,6 +151,10 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 		return code
 	}
 	exchange := in.Flags&wire.RenameExchange != 0
+	f.writeStoresByName(ctx, from, in.Pid)
+	if exchange {
+		f.writeStoresByName(ctx, to, in.Pid)
+	}
 	r := f.notify.BeginRename(f.client, from, to, exchange)
 	standIn := isStandIn(&in.InHeader) || state.StandsIn(in.Newdir)
 	by := f.removers.Renaming(in.Pid, in.Uid)

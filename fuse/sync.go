@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -70,6 +71,39 @@ func (f *fileSystem) mapped(thread uint32) map[inode.Ino]*cache.Inode {
 		return !pages || visible && !mapped()[uint64(ino)]
 	})
 	return files
+}
+
+// writeStores hands what a thread's process has stored into its mappings of a file to the client: for the next holder of
+// its lock, or ahead of a new name. The kernel writes such pages only when it drops them, and does not say whether a file
+// is mapped.
+func (f *fileSystem) writeStores(ctx context.Context, ino inode.Ino, thread uint32) {
+	o := f.inodes.Get(ino)
+	if o == nil {
+		return
+	}
+	if o.MayBeMapped() {
+		client.Waits(ctx)
+		mappings, err := proc.Mappings(thread, f.store.Mount.Connection)
+		if err != nil { // as in another namespace of processes
+			f.notify.Pages(o, cache.WholeInode)
+		}
+		for _, m := range mappings {
+			if m.Ino == uint64(ino) {
+				f.notify.Pages(o, cache.Span{Off: m.Off, End: m.End})
+			}
+		}
+	}
+	o.Stored(context.WithoutCancel(ctx)) // an interrupted SETLKW gives the lock up all the same
+}
+
+// writeStoresByName is writeStores for a file that is about to be renamed.
+func (f *fileSystem) writeStoresByName(ctx context.Context, name state.EntryName, thread uint32) {
+	if f.open.mappable.Load() == 0 {
+		return
+	}
+	if n, err := f.client.Lookup(ctx, name.Dir, name.Name); err == nil { // else the rename fails, too
+		f.writeStores(ctx, n.Attr.Ino, thread)
+	}
 }
 
 // flushFile is what close(2) does for the writes of a file.

@@ -50,3 +50,33 @@ func TestSyncWithoutFsyncOfTheFile(t *testing.T) {
 		wantText(t, other+"/"+name, "text")
 	}
 }
+
+// A new name does not overtake what its program has stored into a mapping.
+func TestNameFollowsMappedStores(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	m := c.MountWith(t, rig.MountOptions{Options: "dirsync"})
+	ways := map[string]func(from, to string) error{
+		"renamed": os.Rename,
+		"linked":  os.Link,
+		"exchanged": func(from, to string) error {
+			write(t, to, "old")
+			return unix.Renameat2(unix.AT_FDCWD, to, unix.AT_FDCWD, from, unix.RENAME_EXCHANGE)
+		},
+	}
+	for name, publish := range ways {
+		path := m.Dir + "/" + name
+		f := open(t, path+".tmp", os.O_CREATE|os.O_RDWR)
+		must(t, f.Truncate(4))
+		page, err := unix.Mmap(int(f.Fd()), 0, 4, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		must(t, err)
+		t.Cleanup(func() { must(t, unix.Munmap(page)) })
+		must(t, f.Close())
+		copy(page, "text")
+		must(t, publish(path+".tmp", path))
+	}
+	m.Kill()
+	other := c.Mount(t)
+	for name := range ways {
+		wantText(t, other+"/"+name, "text")
+	}
+}
