@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -16,10 +17,12 @@ import (
 // and a write in progress delays its neighbours by its own length.
 const zeroPiece = 1 << 20
 
-// zeros is only ever read from.
-var zeros = engine.Alloc(zeroPiece)
-
-func init() { clear(zeros) }
+// zeros is only ever read from. Tools and mounts never need it.
+var zeros = sync.OnceValue(func() []byte {
+	b := engine.Alloc(zeroPiece)
+	clear(b)
+	return b
+})
 
 // File is an open file of fixed size.
 type File struct {
@@ -151,7 +154,7 @@ func (f *File) within(off, n int64, do func(off, n int64) error) error {
 
 func (f *File) zero(off, n int64) error {
 	for n > 0 {
-		piece := zeros[:min(n, zeroPiece)]
+		piece := zeros()[:min(n, zeroPiece)]
 		if err := f.Transfer(engine.Write, piece, off); err != nil {
 			return f.fail(engine.Write, piece, off, err)
 		}

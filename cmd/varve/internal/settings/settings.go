@@ -5,6 +5,7 @@ package settings
 import (
 	"fmt"
 	"os"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/conf"
@@ -17,9 +18,14 @@ type Flags struct {
 	parts []string
 }
 
+// defaults are parsed once: every start of the program calls Add for each of its commands. Copies may share their lists,
+// which setting a flag replaces.
+var defaults = sync.OnceValue(conf.Default)
+
 // Add gives a command the flags of the sections, and --config.
 func Add(c *cobra.Command, parts ...string) *Flags {
-	s := &Flags{flags: conf.Default(), parts: parts}
+	flags := *defaults()
+	s := &Flags{flags: &flags, parts: parts}
 	c.Flags().StringVar(&s.file, "config", "", "configuration file (default "+conf.SystemFile+" where it exists)")
 	for _, part := range parts {
 		for _, set := range s.flags.Settings(part) {
