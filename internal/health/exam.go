@@ -136,6 +136,12 @@ func (e *exam) round(ended time.Duration, samples []sample) (slow []verdict, mor
 	return slow, more && len(slow) == 0 && ended < examLimit
 }
 
+// suspects says whether a part was probed, and has not been cleared.
+func (e *exam) suspects(p part) bool {
+	_, probed := e.first[p]
+	return probed && !e.cleared[p]
+}
+
 // busy says whether a part has done enough between two readings to explain that it answers late.
 func busy(before, now *reading, in time.Duration) bool {
 	switch {

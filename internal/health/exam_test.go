@@ -111,3 +111,14 @@ func TestPace(t *testing.T) {
 		t.Errorf("stalls all the time: %d examinations in an hour, the first after %v", n, first)
 	}
 }
+
+// A link that does not answer has not recovered, however long its peers take.
+func TestSilentBesideBusyPeers(t *testing.T) {
+	for _, answered := range []bool{false, true} {
+		e := exam{known: func(part) bool { return true }}
+		slow, _ := e.round(0, []sample{{server: 1, link: bulkLimit, answered: answered}, {server: 2, link: 150 * ms, answered: true}})
+		if suspect := e.suspects(part{server: 1}); len(slow) > 0 || suspect == answered {
+			t.Errorf("answered %v: verdicts %v, suspect %v", answered, slow, suspect)
+		}
+	}
+}

@@ -103,6 +103,9 @@ func (m *Monitor) retime(ctx context.Context, was *lag) {
 	case len(slow) > 0:
 		l.verdict, l.quick = slow[0], false
 		l.probed(began)
+	case e.suspects(l.part): // it has not answered, and the peers are too busy for a verdict
+		l.quick = false
+		l.probed(began)
 	case !l.quick:
 		l.quick, l.probing, l.next = true, false, time.Now().Add(recheckMin)
 	default:

@@ -231,9 +231,11 @@ func waitCluster(ctx context.Context, a arguments, p addresses, fresh bool) erro
 		st, err := cl.Status(ctx)
 		other := err == nil && st.Source != nil // it passes on what the leader says, and takes no orders
 		if (other || status.CodeOf(err) == status.Closed) && ctx.Err() == nil {
-			cl.Close()
-			if cl, err = admin.DialWith(ctx, p.masters(a.ha), keys); err != nil {
-				return err
+			if next, err := admin.DialWith(ctx, p.masters(a.ha), keys); err == nil {
+				cl.Close()
+				cl = next
+			} else {
+				time.Sleep(100 * time.Millisecond) // the masters may be too busy for a handshake
 			}
 			continue
 		}
