@@ -95,7 +95,7 @@ ALL     := ./test/system ./segment ./master ./client ./test/ha ./test/posix ./te
 test: needs build lint
 	$(GORACE) -vet=off -short $(PURE) ./fuse/internal/...
 	$(GORACE) -vet=off -short -run '$(RACING)' ./client
-	$(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
+	VARVE_PROGRAM=$(abspath $(BIN)) $(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
 	$(MAKE) test-csi
 
 # csi-test refuses the flag -parallel.
@@ -154,6 +154,16 @@ scale-placement:
 ROUNDS  ?= 10
 migration: needs
 	$(FULL) VARVE_MIGRATIONS=$(ROUNDS) $(GOTEST) -count=1 -timeout 0 -run '^(TestMigration|TestUpgradeSpreadsCopies)$$' ./test/migrate ./test/system
+
+# Upgrades a cluster of each release under load, and uses and reloads its mounts. "make test" does so for the last one.
+.PHONY: upgrades
+upgrades: needs
+	$(FULL) $(GOTEST) -count=1 -p 1 -timeout 1h -run '^Test(Upgrade|SnapsWithReleasedMounts|Takeover.*)$$' ./test/ha ./test/system
+
+# Mounts on demand through autofs, whose package must be installed and whose kernel module must be loaded.
+.PHONY: test-autofs
+test-autofs: needs
+	VARVE_AUTOFS=1 $(GOTEST) -count=1 -v -run '^TestAutofs$$' ./test/system
 
 # Fills small clusters, adds a chunkserver, and measures what rebalancing moves.
 test-balance: needs
@@ -226,7 +236,8 @@ restarts: needs build
 	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -for $(RESTARTS) -faults reload,worker
 
 # Checks histories for linearizability, for the time LINEAR each: of four mounts, of one, with direct_io, with a mount of
-# 0.4.0, while leaders are killed, and with writers of one file under all faults. Then follows logs with tail for as long.
+# each release since 0.4.0, while leaders are killed, and with writers of one file under all faults. Then follows logs
+# with tail for as long.
 # RUN=TestLinearizable/quiet runs one of them. ROWS and SKIP are as for torment.
 LINEAR  ?= 10m
 .PHONY: linear
@@ -249,12 +260,13 @@ bench-failover: build needs
 drains: needs
 	$(FULL) VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/system
 
-# Loses chunkservers under ec(4,2), with Go's source tree, a file of 4 GiB and, if it is installed, PostgreSQL.
+# Loses chunkservers under ec(4,2), with Go's source tree, a file of 4 GiB and PostgreSQL, which must be installed.
 stripes: needs
 	$(FULL) VARVE_STRIPES=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestErasureCoding' ./test/system
 
 # Takes snapshots of PostgreSQL under pgbench and of two writing mounts while leaders are killed, and checks each one;
-# VARVE_ROUNDS says how many. Then it tries the manual's recipes for backups and Samba, where the programs are installed.
+# VARVE_ROUNDS says how many. Then it tries the manual's recipes for backups and Samba. These packages must be
+# installed: postgresql, restic, samba, samba-vfs-modules and smbclient.
 .PHONY: snap-readers
 snap-readers: needs
 	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/system

@@ -167,9 +167,7 @@ func TestNameConflict(t *testing.T) {
 // Voters that were cut off from each other give each other up within seconds,
 // and find each other again when the network heals.
 func TestPartition(t *testing.T) {
-	if err := lan.Needs("nft"); err != nil {
-		t.Skip(err)
-	}
+	lan.Require(t, "nft")
 	l, err := lan.New("10.77.3.0/24")
 	if err != nil {
 		t.Skip(err)

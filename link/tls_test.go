@@ -25,6 +25,7 @@ import (
 
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -401,9 +402,7 @@ func TestCrowdedPort(t *testing.T) {
 
 // TestOpenSSL: another implementation agrees that the port speaks TLS 1.3 with the pinned key, and no earlier TLS.
 func TestOpenSSL(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
-	}
+	process.Need(t, "openssl")
 	scfg, ccfg := serverConfig(), confinedConfig()
 	scfg.AcceptCredentials = true
 	served := make(chan auth.PublicKey, 1)
@@ -452,9 +451,7 @@ func writePEM(t *testing.T, cfg *Config) string {
 
 // TestSealerAgainstOpenSSL: OpenSSL reads the records and key updates of each cipher suite.
 func TestSealerAgainstOpenSSL(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
-	}
+	process.Need(t, "openssl")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,9 @@
 # are missing. Names them when it may not install. usage: needs.sh [PROGRAM...]
 set -euo pipefail
 declare -A of=( [fusermount3]=fuse3 [fio]=fio [sqlite3]=sqlite3 [setfacl]=acl [getfattr]=attr [rsync]=rsync
-  [ip]=iproute2 [git]=git [chromium]=chromium [dbench]=dbench [nft]=nftables [prometheus]=prometheus [time]=time )
+  [ip]=iproute2 [git]=git [chromium]=chromium [dbench]=dbench [nft]=nftables [prometheus]=prometheus [time]=time
+  [promtool]=prometheus [openssl]=openssl [pgrep]=procps [mkfs.ext4]=e2fsprogs [mkfs.btrfs]=btrfs-progs [curl]=curl )
+PATH+=:/usr/sbin:/sbin
 missing=()
 [ $# -gt 0 ] || set -- "${!of[@]}"
 for tool; do
@@ -11,7 +13,7 @@ for tool; do
 done
 [ ${#missing[@]} -eq 0 ] && exit 0
 if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-  echo "not installed: ${missing[*]} (what needs them is skipped)" >&2
+  echo "not installed: ${missing[*]} (what needs them will fail)" >&2
   exit 0
 fi
 echo "installing ${missing[*]}"

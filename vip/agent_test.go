@@ -47,9 +47,7 @@ type host struct {
 
 func hosts(t *testing.T, n int) (all []*host) {
 	t.Helper()
-	if err := lan.Needs(); err != nil {
-		t.Skip(err)
-	}
+	lan.Require(t)
 	l, err := lan.New("10.77.2.0/24")
 	if err != nil {
 		t.Skip(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/internal/mirror"
 	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/mirror/send"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
 	"github.com/varvefs/varve/wire"
 )
@@ -90,11 +91,7 @@ func (r *readers) send(name, script string) {
 }
 
 func TestProgramsReadAMirror(t *testing.T) {
-	for _, program := range []string{"git", "rsync"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
-	}
+	process.Need(t, "git", "rsync")
 	const commit = "; git add .; git -c user.name=u -c user.email=u@example.org -c maintenance.auto=false commit -qm m"
 	r := newReaders(t)
 	r.close()

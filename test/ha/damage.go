@@ -206,16 +206,3 @@ func (n *nemesis) helper(host, variable string, order any) error {
 	}
 	return p.Result()
 }
-
-// disks says why voters cannot have disks of their own; empty: they can.
-func disks() string {
-	for _, p := range []string{"fsfreeze", "mkfs.ext4", "fallocate"} {
-		if _, err := exec.LookPath(p); err != nil {
-			return p + " is not installed"
-		}
-	}
-	if err := plan.NeedsDisks(); err != nil {
-		return err.Error()
-	}
-	return ""
-}

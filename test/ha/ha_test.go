@@ -58,9 +58,7 @@ const today = ""
 func launch(t *testing.T, release string, disk int64) *plan.Plan {
 	t.Helper()
 	process.NeedFuse(t)
-	if err := lan.Needs("nft", "nsenter"); err != nil {
-		t.Skip(err)
-	}
+	lan.Require(t, "nft", "nsenter", "fsfreeze", "mkfs.ext4", "fallocate")
 	// Not below t.TempDir, which only root may enter: the masters run as nobody.
 	dir, err := os.MkdirTemp("/var/tmp", "varve-ha-")
 	if err != nil {
@@ -97,7 +95,7 @@ func launch(t *testing.T, release string, disk int64) *plan.Plan {
 func start(t *testing.T, release string) *arena {
 	t.Helper()
 	disk := int64(0)
-	if disks() == "" {
+	if plan.NeedsDisks() == nil {
 		disk = 1 << 30
 	}
 	p := launch(t, release, disk)
@@ -227,9 +225,8 @@ func (l *load) end() *perf.FailoverRecord {
 func (a *arena) round(f fault) {
 	t := a.t
 	t.Helper()
-	if why := disks(); f.disk && why != "" {
-		t.Logf("%-42s left out: %s", f.name, why)
-		return
+	if err := plan.NeedsDisks(); f.disk && err != nil {
+		t.Fatalf("%s: %v", f.name, err)
 	}
 	a.n++
 	active, standby := a.active()

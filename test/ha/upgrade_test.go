@@ -3,11 +3,9 @@ package ha
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -24,12 +22,12 @@ const first = "0.1.0"
 // releasedRows are the common descriptors of test/calls. With others, and with some calls, releases have faults.
 const releasedRows = "/O_(RDWR|D?SYNC)$|/(pread|pwrite|mmap)/O_DIRECT$|^append/write/O_APPEND$|/(stat|truncate)$"
 
-// TestUpgrade upgrades each release, one machine after the other as docs/operating/upgrades.md says, while names and
+// TestUpgrade upgrades a release, one machine after the other as docs/operating/upgrades.md says, while names and
 // files are changed through two mounts that go on with the old program, and files through a third that has the new one
 // from the start. So new mounts work on old servers, old mounts on new ones, and both on the same files. A fresh mount
 // then shows the same.
 func TestUpgrade(t *testing.T) {
-	for _, version := range slices.Sorted(maps.Keys(testbed.Releases)) {
+	for _, version := range testbed.ReleasesSince(first) {
 		t.Run(version, func(t *testing.T) {
 			seeds.Run(t, func(t *testing.T, seed uint64) { testUpgrade(t, version, seed) })
 		})
@@ -37,9 +35,6 @@ func TestUpgrade(t *testing.T) {
 }
 
 func testUpgrade(t *testing.T, version string, seed uint64) {
-	if exec.Command("git", "cat-file", "-e", testbed.Releases[version]).Run() != nil {
-		t.Skipf("these sources lack the history with %s; 'git fetch --unshallow' brings it", version)
-	}
 	next, tester := testbed.Program(), testbed.Build(t, testbed.Source, "./test/torment", "torment")
 	a := start(t, version)
 	tester = a.share(tester)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -42,6 +43,16 @@ func Needs(programs ...string) error {
 		}
 	}
 	return nil
+}
+
+// Require skips a test without root, and fails it if a program is not installed.
+func Require(t testing.TB, programs ...string) {
+	t.Helper()
+	if err := Needs(programs...); os.Geteuid() != 0 {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // New makes a bridge for hosts with addresses in the given network, IPv4 or IPv6.

@@ -10,9 +10,7 @@ import (
 )
 
 func TestHostsAndFaults(t *testing.T) {
-	if err := Needs("nft"); err != nil {
-		t.Skip(err)
-	}
+	Require(t, "nft")
 	l, err := New("10.77.1.0/24")
 	if err != nil {
 		t.Skip(err)

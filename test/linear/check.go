@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
-// ErrUndecided says that the checker has run out of time.
+// ErrUndecided says that the checker has reached its limit.
 var ErrUndecided = errors.New("the check is undecided")
 
 // History is what programs have called and got.
@@ -18,8 +17,9 @@ type History struct {
 	calls []call
 }
 
-// Check checks the bytes, the names and the rights, each for at most the time given. Any error but ErrUndecided has the history.
-func (h History) Check(patience time.Duration) error {
+// Check checks the bytes, the names and the rights, each in a search of at most limit positions.
+// Any error but ErrUndecided has the history.
+func (h History) Check(limit int) error {
 	all := located(h.calls)
 	if err := tornAppend(all); err != nil {
 		return err
@@ -29,10 +29,10 @@ func (h History) Check(patience time.Duration) error {
 		part := slices.DeleteFunc(slices.Clone(all), func(c call) bool { return c.kind.subject() != about || h.meetsTruncation(c) })
 		part = bounded(part)
 		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.end, b.end) }) // the likeliest order
-		s := search{ops: operations(part), deadline: time.Now().Add(patience), visited: map[position]bool{}}
+		s := search{ops: operations(part), limit: limit, visited: map[position]bool{}}
 		switch {
 		case s.completes(h.start, make([]byte, len(part)), nil):
-		case s.late:
+		case s.exhausted():
 			undecided = ErrUndecided
 		default:
 			return errors.New(h.explain(part, s.longest))

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/seeds"
@@ -19,13 +18,16 @@ func TestLocalFileSystem(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	rows := calls.All().Without(calls.Direct) // ext4 wants it aligned, and does not keep its cache coherent
+	undecided := 0
 	for seed := range seeds.Of(t, 20) {
 		mix := Mix{Truncations: seed%2 == 0, Names: true, Parallel: seed%3 == 0, Rights: []calls.Effect{calls.Permit, calls.Own, "", "", ""}[seed%5]}
 		h, err := Record([]Mount{{Dir: dir}}, fmt.Sprint(seed), rows, mix, seed)
 		if err == nil {
-			err = h.Check(time.Second)
+			err = h.Check(100_000)
 		}
-		if err != nil && !errors.Is(err, ErrUndecided) {
+		if errors.Is(err, ErrUndecided) && undecided < 5 {
+			undecided++
+		} else if err != nil {
 			t.Error(err)
 		}
 	}
@@ -74,7 +76,7 @@ func TestVerdicts(t *testing.T) {
 		}},
 	} {
 		h := History{start: state{records: "\x01\x02", names: directory{1}}, calls: c.calls}
-		if err := h.Check(time.Hour); (err == nil) != c.legal {
+		if err := h.Check(1 << 30); (err == nil) != c.legal {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

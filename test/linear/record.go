@@ -20,7 +20,7 @@ import (
 // Mount is one of the mounts of a file system.
 type Mount struct {
 	Dir      string
-	Released bool // it is of 0.4.0
+	Released bool // it is of 0.4.0 or a later release
 	Exact    bool // it has the option direct_io
 	// Mortal is set for one that only writes beside the records of a Parallel file. It counts the writes that succeed.
 	Mortal *atomic.Int64

@@ -3,7 +3,6 @@ package linear
 import (
 	"math"
 	"slices"
-	"time"
 )
 
 // operation is a call, with the time within which it must take effect.
@@ -15,11 +14,10 @@ type operation struct {
 // search looks for an order of operations, depth first. It branches only on changes, and gives an order up as soon as that
 // destroys a record that a read has yet to find. A general checker can do neither, and leaves many histories undecided.
 type search struct {
-	ops      []operation
-	deadline time.Time
-	late     bool
-	visited  map[position]bool
-	longest  []int // of the orders so far
+	ops     []operation
+	limit   int // of visited
+	visited map[position]bool
+	longest []int // of the orders so far
 }
 
 // position is a state, with a byte for each operation that says whether it has taken effect.
@@ -48,7 +46,7 @@ func (s *search) completes(now state, done []byte, order []int) bool {
 		return true
 	}
 	here := position{now, string(done)}
-	if s.late = time.Now().After(s.deadline); s.late || s.visited[here] {
+	if s.exhausted() || s.visited[here] {
 		return false
 	}
 	s.visited[here] = true
@@ -62,6 +60,8 @@ func (s *search) completes(now state, done []byte, order []int) bool {
 	}
 	return false
 }
+
+func (s *search) exhausted() bool { return len(s.visited) >= s.limit }
 
 // candidates lists the operations that need not wait for another.
 func (s *search) candidates(done []byte) (list []int) {

@@ -3,7 +3,6 @@ package linear
 import (
 	"math/rand/v2"
 	"testing"
-	"time"
 
 	"github.com/anishathalye/porcupine"
 
@@ -20,7 +19,7 @@ func TestSearchAgreesWithPorcupine(t *testing.T) {
 	verdicts := map[bool]int{}
 	for seed := range seeds.Of(t, 2000) {
 		random, now := rand.New(rand.NewPCG(seed, 0)), state{}
-		s := search{deadline: time.Now().Add(time.Hour), visited: map[position]bool{}}
+		s := search{limit: 1 << 30, visited: map[position]bool{}}
 		var theirs []porcupine.Operation
 		for i := range int64(16) {
 			c := call{kind: kinds[random.IntN(len(kinds))], at: random.IntN(3)}

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+
+	"github.com/varvefs/varve/test/process"
 )
 
 const files = "../../packaging/monitoring/"
@@ -28,12 +30,9 @@ func TestDashboard(t *testing.T) {
 
 // TestRules has Prometheus judge the rules by made-up figures: which alerts fire, when, and what they say.
 func TestRules(t *testing.T) {
-	tool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("no promtool: install Debian's package prometheus")
-	}
+	process.Need(t, "promtool")
 	for _, args := range [][]string{{"check", "config", files + "prometheus.yml"}, {"test", "rules", "testdata/alerts.yml"}} {
-		if out, err := exec.Command(tool, args...).CombinedOutput(); err != nil {
+		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)
 		}
 	}

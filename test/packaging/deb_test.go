@@ -2,21 +2,15 @@ package packaging
 
 import (
 	"os"
-	"os/exec"
 	"testing"
-)
 
-func needTool(t *testing.T, name string) {
-	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skip(err)
-	}
-}
+	"github.com/varvefs/varve/test/process"
+)
 
 // TestMfsPackage installs a package with the relations and the script of varve-mfs over one laid out like Debian 12's
 // moosefs-client, in a root where /sbin is a link, and then upgrades varve alone.
 func TestMfsPackage(t *testing.T) {
-	needTool(t, "dpkg")
+	process.Need(t, "dpkg")
 	if os.Getuid() != 0 {
 		t.Skip("dpkg needs root")
 	}
@@ -43,7 +37,7 @@ apt-get -o Dir="$PWD/root" -o Dir::State::status="$PWD/root/var/lib/dpkg/status"
 
 // TestNeedrestart reads the configuration as needrestart does.
 func TestNeedrestart(t *testing.T) {
-	needTool(t, "perl")
+	process.Need(t, "perl")
 	got := shell(t, t.TempDir(), `perl -e 'our %nrconf = (blacklist => [qr(^/usr/bin/sudo$)]); do shift or die $@;
 for my $exe (@ARGV) { print "$exe " if grep { $exe =~ $_ } @{$nrconf{blacklist}} }' \
 "$PACKAGING/needrestart.conf" /usr/bin/{sudo,varve,varve.dpkg-new,varve2}`)

@@ -7,15 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/varvefs/varve/test/process"
 )
 
 // TestVersionsSort: each version is newer for dpkg than those that were built before it.
 func TestVersionsSort(t *testing.T) {
-	for _, tool := range []string{"git", "dpkg"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
-	}
+	process.Need(t, "git", "dpkg")
 	dir := t.TempDir()
 	script, err := os.ReadFile("../../packaging/version.sh")
 	if err != nil {

@@ -78,7 +78,7 @@ func open(t *testing.T, a answers, view string) *tab {
 func openAt(t *testing.T, server func(*tab) http.Handler, view string) *tab {
 	t.Helper()
 	if browser == nil {
-		t.Skip("no Chromium is installed")
+		t.Fatal("Chromium is not installed; 'make needs', as root, installs it")
 	}
 	if err := chromedp.Do(browser); err != nil { // starts it; it lives as long as this context
 		t.Fatal(err)
@@ -179,7 +179,8 @@ func eval[T any](p *tab, expression string) T {
 func (p *tab) until(expression string) {
 	p.t.Helper()
 	patient := chromedp.WithPollingTimeout(latency.Bound(30 * time.Second))
-	if _, err := chromedp.Run(p.ctx, chromedp.Poll[chromedp.Void](expression, patient)); err != nil {
+	often := chromedp.WithPollingInterval(50 * time.Millisecond) // by default the browser draws a frame for each look
+	if _, err := chromedp.Run(p.ctx, chromedp.Poll[chromedp.Void](expression, patient, often)); err != nil {
 		p.t.Fatalf("%s: %v; the page says\n%s", expression, err, eval[string](p, "document.body.innerText"))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -54,8 +55,9 @@ func TestAsksOnlyWhatItShows(t *testing.T) {
 	p.click("Masters")
 	p.see("node1 leads")
 	before, top := p.requests("status"), p.requests("top")
-	for p.requests("status") < before+6 { // it goes on with what it shows
-		eval[int](p, "1")
+	goesOn := func() bool { return p.requests("status") >= before+6 }
+	if err := process.Await(process.Patience, "it goes on with what it shows", goesOn); err != nil {
+		t.Fatal(err)
 	}
 	if n := p.requests("top"); n > top+1 {
 		t.Errorf("a view that is not shown any more asked %d times", n-top)

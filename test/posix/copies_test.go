@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
 	"github.com/varvefs/varve/test/seeds"
 )
@@ -41,12 +42,10 @@ func testCopies(t *testing.T, seed uint64) {
 	m, other := c.MountWith(t, rig.MountOptions{}), c.Mount(t)
 	for name, script := range copiers {
 		t.Run(name, func(t *testing.T) {
-			if _, err := exec.LookPath(name); err != nil {
-				t.Skip(err)
-			}
+			process.Need(t, name)
 			copyTo := func(dir, to string, meanwhile func()) {
 				t.Helper()
-				patience, cancel := context.WithTimeout(t.Context(), 50*time.Second)
+				patience, cancel := context.WithTimeout(t.Context(), process.Patience)
 				defer cancel()
 				cmd := exec.CommandContext(patience, "sh", "-c", script, "sh", source, filepath.Join(dir, to))
 				said := &strings.Builder{}

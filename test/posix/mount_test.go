@@ -14,6 +14,7 @@ import (
 
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
 )
 
@@ -111,9 +112,7 @@ func TestMountPointStates(t *testing.T) {
 // What was closed before umount(8) is there afterwards, even if the mount's process is
 // killed at that moment.
 func TestKilledBehindUnmount(t *testing.T) {
-	if _, err := exec.LookPath("umount"); err != nil {
-		t.Skip(err)
-	}
+	process.Need(t, "umount")
 	c := rig.Start(t, rig.Options{Servers: 2})
 	m := c.MountWith(t, rig.MountOptions{})
 	unmounts := map[string]func() error{

@@ -156,9 +156,7 @@ func testTrusted(t *testing.T, p pair) {
 // whatever the kernel remembers of its mode.
 func testWrittenProgram(t *testing.T, p pair) {
 	id, err := exec.LookPath("id")
-	if err != nil {
-		t.Skip("no program id")
-	}
+	must(t, err)
 	binary, err := os.ReadFile(id)
 	must(t, err)
 	a, _ := p.at("id")

@@ -26,8 +26,8 @@ const isolatedVariable = "VARVE_TEST_ISOLATED"
 var verdict = regexp.MustCompile("(?m)^\x16?(PASS|FAIL)\n")
 
 // Isolate stands in for m.Run. It runs each test in a process of its own, -parallel of them at a time, or one at a
-// time where latency is enforced. The slow ones begin first. Each has its own temporary directory and, for root, its
-// own mount and PID namespaces, so that nothing of it is left.
+// time where latency is enforced. The slow ones begin first; since they mostly wait, half as many again run at a time.
+// Each has its own temporary directory and, for root, its own mount and PID namespaces, so that nothing of it is left.
 //
 // t.Parallel cannot do that. Every process that one test starts would inherit the files that another has open on a
 // mount, and hang in closing them if that mount is stopped. Every new mount namespace would keep all mounts alive.
@@ -50,18 +50,27 @@ func Isolate(m *testing.M, slow ...string) int {
 	var (
 		all   sync.WaitGroup
 		turns = make(chan struct{}, max(1, atOnce))
+		extra = make(chan struct{}, max(0, atOnce/2))
 		mu    sync.Mutex // guards the output and code
 		code  int
 	)
 	for _, name := range names {
-		turns <- struct{}{}
+		if !slices.Contains(slow, name) {
+			extra = nil
+		}
+		turn := turns
+		select {
+		case turns <- struct{}{}:
+		case extra <- struct{}{}:
+			turn = extra
+		}
 		all.Go(func() {
 			// The pattern stays, for the subtests that it chooses.
 			others := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == name })
 			skip := strings.TrimSuffix("^("+strings.Join(others, "|")+")$|"+option("skip"), "|")
 			left := min(timeout, max(time.Millisecond, timeout-time.Since(begun)))
 			out, err := runIsolated(name, len(others) == 0, "-test.skip="+skip, "-test.timeout="+left.String())
-			<-turns
+			<-turn
 			mu.Lock()
 			defer mu.Unlock()
 			if fmt.Print(verdict.ReplaceAllString(out, "")); err != nil {
@@ -138,6 +147,16 @@ func runIsolated(name string, live bool, flags ...string) (string, error) {
 		fmt.Fprintf(&out, "%s has used %.1f s of processor time\n", name, used.Seconds())
 	}
 	return out.String(), err
+}
+
+// Need fails the test if a program is not installed.
+func Need(t testing.TB, programs ...string) {
+	t.Helper()
+	for _, name := range programs {
+		if _, err := exec.LookPath(name); err != nil {
+			t.Fatalf("%s is not installed; 'make needs', as root, installs the programs of 'make test'", name)
+		}
+	}
 }
 
 // NeedFuse skips the test where nothing can be mounted.

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/process"
 )
 
 // appends has both mounts append to one file. Each fsync stands for several writes.
@@ -162,11 +164,9 @@ func (b *bed) unnamed(on int) {
 	})
 }
 
-// database has SQLite insert through both mounts, if it is installed.
+// database has SQLite insert through both mounts.
 func (b *bed) database() (check func()) {
-	if _, err := exec.LookPath("sqlite3"); err != nil {
-		return func() { b.t.Log("sqlite3 is not installed") }
-	}
+	process.Need(b.t, "sqlite3")
 	sql := func(on int, text string) (string, error) {
 		out, err := exec.Command("sqlite3", "-bail", "-cmd", ".timeout 100000", b.path(on, "db"), text).CombinedOutput()
 		if bytes.Contains(out, []byte("I/O error")) || bytes.Contains(out, []byte("unable to open")) {

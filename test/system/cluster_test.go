@@ -36,14 +36,11 @@ func TestMain(m *testing.M) {
 	os.Exit(testbed.Main(m, slow...))
 }
 
-// needTool skips where a program is not installed.
+// needTool fails a test that could mount if a program is not installed.
 func needTool(t *testing.T, names ...string) {
 	t.Helper()
-	for _, n := range names {
-		if _, err := exec.LookPath(n); err != nil {
-			t.Skipf("%s is not installed", n)
-		}
-	}
+	process.NeedFuse(t)
+	process.Need(t, names...)
 }
 
 // cluster is a cluster of the testbed whose errors fail a test.

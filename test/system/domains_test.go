@@ -3,10 +3,11 @@ package system
 import (
 	"fmt"
 	"os"
-	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/wire"
@@ -70,10 +71,8 @@ func TestLossOfAnyHost(t *testing.T) {
 		m.pair(flags[i]...)
 		a.await(6)
 	}
-	if _, err := exec.LookPath("curl"); err == nil {
-		a.sh(`until curl -s 127.0.0.1:9425/metrics | grep -q '^varve_master_chunkserver_info{.*host="third host"} 1'; do
-			sleep 0.1; done`)
-	}
+	named := regexp.MustCompile(`(?m)^varve_master_chunkserver_info{.*host="third host"} 1`)
+	a.c.until(time.Minute, "a metric names the host", func() bool { return named.MatchString(a.scrape("9425")) })
 }
 
 // TestUpgradeSpreadsCopies: a cluster of 0.2.0 has both copies of all chunks on one host. Only its master is

@@ -122,9 +122,12 @@ func TestMountGivesUp(t *testing.T) {
 
 // TestAutofs: an automounter mounts when somebody looks, and unmounts when nobody has for a while.
 func TestAutofs(t *testing.T) {
+	if os.Getenv("VARVE_AUTOFS") == "" {
+		t.Skip("make test-autofs runs it")
+	}
 	needTool(t, "automount")
 	if kinds, err := os.ReadFile("/proc/filesystems"); err != nil || !strings.Contains(string(kinds), "\tautofs\n") {
-		t.Skip("this kernel has no autofs, or has not loaded it: modprobe autofs4")
+		t.Fatal("this kernel has no autofs, or has not loaded it: modprobe autofs4")
 	}
 	a, b, _ := machines(t)
 	a.daemon("master")

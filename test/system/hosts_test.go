@@ -25,9 +25,7 @@ type machine struct {
 // name or an address. As on Debian, the host's own name is a loopback address there.
 func (c *cluster) machine(name, net, master, limit string) machine {
 	c.t.Helper()
-	if err := lan.Needs(); err != nil {
-		c.t.Skip(err)
-	}
+	lan.Require(c.t)
 	const config = "[cluster]\nmasters = [\"%s1:9421\"]\n[chunkd]\nlimit = %q\nmasters = [\"%s:9420\"]\n"
 	h, err := c.AddHost(name, fmt.Sprint(net, len(c.Hosts)+1), map[string]string{
 		"/etc/hosts":             "127.0.0.1 localhost\n127.0.1.1 " + name + "\n",

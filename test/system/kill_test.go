@@ -235,6 +235,8 @@ func TestKillWaiting(t *testing.T) {
 	masters := c.Processes("master")
 	// With a lease from before, what is written would need no master.
 	c.until(time.Minute, "no chunk is open for writing", func() bool { return c.status().Chunks.Leased == 0 })
+	probe := c.background("probe", "sh", "-c", `while stat "$0" > /dev/null; do echo; sleep 0.1; done`, filepath.Join(c.mnt, "old/list"))
+	c.must(probe.AwaitLog("\n"))
 	c.stop("master")
 	resume := func() {
 		for _, pid := range masters {
@@ -252,11 +254,10 @@ func TestKillWaiting(t *testing.T) {
 		}
 	}
 	// Then the rights run out: a program that asks for the same thing again and again stops.
-	probe := c.background("probe", "sh", "-c", `while stat "$0" > /dev/null; do echo; sleep 0.1; done`, filepath.Join(c.mnt, "old/list"))
 	began := time.Now()
 	c.until(time.Minute, "the rights have run out", func() bool {
 		n := len(probe.Log())
-		return n > 0 && stays(time.Second, func() bool { return len(probe.Log()) == n && asks(probe.Child()) })
+		return stays(time.Second, func() bool { return len(probe.Log()) == n && asks(probe.Child()) })
 	})
 	t.Logf("the rights ran out after %v", time.Since(began))
 

@@ -48,14 +48,16 @@ func testLinearizable(t *testing.T, seed uint64) {
 		exact := func() linear.Mount { return mount(t, linear.Mount{Exact: true}, "-o", "direct_io") }
 		forLong(t, exact(), exact(), exact())
 	})
-	t.Run("with 0.4.0", func(t *testing.T) {
-		if os.Getenv("VARVE_VM") != "" {
-			t.Skip("the machine cannot build a release")
-		}
-		_, c.Program = testbed.Released(t, "0.4.0")
-		defer func() { c.Program = program }()
-		forLong(t, mounts[1], mounts[2], mounts[3], mount(t, linear.Mount{Released: true}))
-	})
+	for _, release := range testbed.ReleasesSince("0.4.0") {
+		t.Run("with "+release, func(t *testing.T) {
+			if os.Getenv("VARVE_VM") != "" {
+				t.Skip("the machine cannot build a release")
+			}
+			_, c.Program = testbed.Released(t, release)
+			defer func() { c.Program = program }()
+			forLong(t, mounts[1], mounts[2], mounts[3], mount(t, linear.Mount{Released: true}))
+		})
+	}
 	t.Run("sharing W", func(t *testing.T) {
 		none := func() bool {
 			return strings.Contains(get(t, "http://"+metrics+"/metrics"), "varve_client_recalled_chunks_total 0\n")
@@ -121,14 +123,14 @@ func (c *cluster) newHistoryCheck(seed uint64, mixes []linear.Mix) *historyCheck
 }
 
 // run decides one history of each mix, and then goes on while more are wanted. An undecided one is replaced by another of
-// its mix. That may happen to a tenth of them, and to ten more on a busy machine.
+// its mix. That may happen to a tenth of them, and to ten more: calls overlap more on a busy machine.
 func (c *historyCheck) run(t *testing.T, mounts []linear.Mount, more func() bool) {
 	decided, undecided := 0, 0
 	for !t.Failed() && (decided < len(c.mixes) || more()) {
 		c.seed++
 		h, err := c.record(mounts, c.mixes[decided%len(c.mixes)])
 		if err == nil {
-			err = h.Check(time.Duration(seeds.Count(1, 5)) * time.Second)
+			err = h.Check(seeds.Count(100_000, 500_000))
 		}
 		if errors.Is(err, linear.ErrUndecided) {
 			if undecided++; undecided > 10+(decided+undecided)/10 {

@@ -118,7 +118,8 @@ func TestPrometheus(t *testing.T) {
 	hideDirectory(c, p)
 	starve(c, p) // long before the failover: its ports rest for up to a second afterwards
 
-	data := bytes.Repeat([]byte("All copies of this are damaged. "), 1<<15)
+	// Only its first block has this text: the copies may store their blocks in different orders.
+	data := append(bytes.Repeat([]byte("All copies of this are damaged. "), 128), make([]byte, 1<<20-4096)...)
 	if err := os.WriteFile(filepath.Join(c.mnt, "f"), data, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -93,11 +92,8 @@ func releases(t *testing.T, ending string) []string {
 // openReleased runs this version on a copy of the data of a release.
 func openReleased(t *testing.T, name string) *cluster {
 	t.Helper()
-	needTool(t, "tar")
 	c := newCluster(t, releasedArgs...)
-	if out, err := exec.Command("tar", "-C", c.Dir, "-xzpSf", name+".tar.gz").CombinedOutput(); err != nil {
-		t.Fatalf("tar: %v\n%s", err, out)
-	}
+	c.unpack(name + ".tar.gz")
 	c.adoptIntents()
 	c.up()
 	return c

@@ -96,9 +96,7 @@ func (s *site) well() {
 // names the cause, and it stops doing so when the fault ends. The cases mostly wait, and so run side by side.
 func TestSick(t *testing.T) {
 	process.NeedFuse(t)
-	if err := lan.Needs("nft", "tc", "prlimit", "pgrep"); err != nil {
-		t.Skip(err)
-	}
+	lan.Require(t, "nft", "tc", "prlimit", "pgrep", "mkfs.ext4")
 	var wg sync.WaitGroup
 	for name, run := range map[string]func(*testing.T){
 		"ServersApart": serversApart, "LinkOfServer": linkOfServer, "LinkOfMount": linkOfMount, "OneDirection": oneDirection,

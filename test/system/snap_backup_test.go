@@ -2,9 +2,7 @@ package system
 
 import (
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -75,6 +73,9 @@ func TestSnapsWithRestic(t *testing.T) {
 }
 
 func TestSnapsWithSamba(t *testing.T) {
+	if !snapReaders {
+		t.Skip("make snap-readers runs it")
+	}
 	c := newBackupCase(t, "smbd", "smbclient", "ip")
 	c.varve("snap", "create", c.mnt+"/projects")
 	c.sh(`cd $M/projects/film; echo newer > cut; rm suid`)
@@ -96,7 +97,7 @@ func TestSnapsWithSamba(t *testing.T) {
 
 func TestSnapsWithReleasedMounts(t *testing.T) {
 	c := start(t)
-	for _, release := range slices.Sorted(maps.Keys(testbed.Releases)) {
+	for _, release := range testbed.ReleasesSince("0.1.0") {
 		_, c.Program = testbed.Released(t, release)
 		old := c.second()
 		c.Program = program

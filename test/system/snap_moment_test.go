@@ -83,7 +83,7 @@ type postgres struct {
 func newPostgres(c *cluster, data string) *postgres {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_amcheck")
 	if len(programs) == 0 {
-		c.t.Skip("PostgreSQL is not installed")
+		c.t.Fatal("PostgreSQL is not installed")
 	}
 	p := &postgres{c, filepath.Dir(programs[0]), data, c.t.TempDir()}
 	c.sh(fmt.Sprintf(`chmod 755 $M/.. $M/../..; install -d -o postgres -m 700 %s %s`, data, p.socket))

@@ -338,8 +338,10 @@ func TestErasureCodingBetweenSeeks(t *testing.T) {
 // PostgreSQL runs with checksums while two chunkservers go, and two more after the rebuild.
 func TestErasureCodingUnderPostgreSQL(t *testing.T) {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_amcheck")
-	if !fullSize || len(programs) == 0 {
-		t.Skip("make stripes runs it, where PostgreSQL is installed")
+	if !fullSize {
+		t.Skip("make stripes runs it")
+	} else if len(programs) == 0 {
+		t.Fatal("PostgreSQL is not installed")
 	}
 	w := startWide(t)
 	socket := t.TempDir()

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,7 +16,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
 )
 
@@ -49,15 +46,12 @@ func newTakeoverFrom(t *testing.T, first string) *takeover {
 func bothWays(t *testing.T, test func(c *takeover, replace func(), crashes bool)) {
 	t.Run("reload", func(t *testing.T) { c := newTakeover(t); test(c, c.reload, false) })
 	t.Run("crash", func(t *testing.T) { c := newTakeover(t); test(c, c.crash, true) })
-	all := slices.Sorted(maps.Keys(testbed.Releases))
-	for _, release := range all[seeds.Count(len(all)-1, 0):] {
-		if release >= "0.4.0" {
-			t.Run("reload from "+release, func(t *testing.T) {
-				_, old := testbed.Released(t, release)
-				c := newTakeoverFrom(t, old)
-				test(c, c.reload, false)
-			})
-		}
+	for _, release := range testbed.ReleasesSince("0.4.0") {
+		t.Run("reload from "+release, func(t *testing.T) {
+			_, old := testbed.Released(t, release)
+			c := newTakeoverFrom(t, old)
+			test(c, c.reload, false)
+		})
 	}
 }
 

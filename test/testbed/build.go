@@ -3,6 +3,7 @@ package testbed
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // Source is the top of this version's sources, as a test in a package below test sees it.
@@ -19,6 +21,12 @@ const Source = "../.."
 // Releases are the commits of the released versions.
 var Releases = map[string]string{
 	"0.1.0": "79757e4", "0.2.0": "ff58a91", "0.3.0": "55a8a8e7", "0.4.0": "3b9d5c80", "0.5.0": "867e974a",
+}
+
+// ReleasesSince lists the releases whose programs a test runs: the last one, and in a long run all from first on.
+func ReleasesSince(first string) []string {
+	all := slices.Sorted(maps.Keys(Releases))
+	return all[seeds.Count(len(all)-1, slices.Index(all, first)):]
 }
 
 // programVariable names the program under test.
