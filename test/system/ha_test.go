@@ -123,6 +123,10 @@ func testFailover(t *testing.T, seed uint64) {
 		}
 		c.until(30*time.Second, "another master leads", func() bool {
 			now, _ := c.leading()
+			if what == "handover" && now.Pid == lead.Pid && now.Epoch > lead.Epoch+1 { // load has caused a further election
+				lead = now
+				c.varve("master", "handover")
+			}
 			return now.Pid != 0 && now.Pid != lead.Pid && now.Epoch > lead.Epoch
 		})
 		enough := p.done.Load() + 5

@@ -83,7 +83,9 @@ func shellIn(t *testing.T, dir, path, command string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), latency.Bound(time.Minute))
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-c", `user() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }; `+command)
+	// By itself head writes large files 4 KiB at a time.
+	const words = `user() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }; head() { stdbuf -o1M head "$@"; }; `
+	cmd := exec.CommandContext(ctx, "bash", "-c", words+command)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + path, "LC_ALL=C.UTF-8"}
 	out, err := cmd.CombinedOutput()
 	text := string(out)

@@ -3,6 +3,7 @@ package system
 import (
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/url"
 	"os"
@@ -175,6 +176,17 @@ func (c *cluster) describe(name string) string {
 	return fmt.Sprintf("%q %s\n", name, line)
 }
 
+func sumOfFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	h := sha256.New()
+	_, err = io.Copy(h, f)
+	return h.Sum(nil), err
+}
+
 func describe(path string) (string, error) {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -184,11 +196,11 @@ func describe(path string) (string, error) {
 	line := fmt.Sprintf("mode=%o owner=%d:%d links=%d mtime=%d.%09d", st.Mode, st.Uid, st.Gid, st.Nlink, st.Mtim.Sec, st.Mtim.Nsec)
 	switch {
 	case info.Mode().IsRegular():
-		b, err := os.ReadFile(path)
+		sum, err := sumOfFile(path)
 		if err != nil {
 			return "", err
 		}
-		line += fmt.Sprintf(" size=%d sha256=%x", st.Size, sha256.Sum256(b))
+		line += fmt.Sprintf(" size=%d sha256=%x", st.Size, sum)
 	case info.Mode()&fs.ModeSymlink != 0:
 		target, err := os.Readlink(path)
 		if err != nil {
