@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"sync"
+	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -54,6 +55,15 @@ func (p *placement) doubts(h *handle, off int64, appends bool) bool {
 	return shared || off != size && (!appends || off != size-p.lag)
 }
 
+// flagsPatience is how long a write waits to read its flags from the caller's memory, if nothing else tells its place.
+const flagsPatience = time.Minute
+
+// follows reports whether a WRITE continues the last one of this epoch at the end of the file. mu is held.
+func (p *placement) follows(h *handle, off int64) bool {
+	size, shared := h.file.KnownSize()
+	return !shared && p.top > 0 && off == size-p.lag
+}
+
 // appends reports whether a WRITE appends. That holds within the client's epoch, or in any if that is 0. It fails
 // rather than guess for a handle that is known to use the flags.
 func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appends bool, epoch uint32, _ error) {
@@ -69,7 +79,11 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 	if !p.doubts(h, int64(in.Offset), appends) {
 		return appends, epoch, nil
 	}
-	writes, locked := proc.WritesOf(in.Pid)
+	patience, follows := flagsPatience, p.follows(h, int64(in.Offset))
+	if follows { // other mounts may be waiting for the end of an append
+		patience = 0
+	}
+	writes, locked := proc.WritesOf(in.Pid, patience)
 	if p.asks = max(p.asks-1, 0); len(writes) == 0 && !locked {
 		p.asks, p.hidden = 0, true
 	}
@@ -80,7 +94,10 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 			return !appends, 0, nil
 		}
 	}
-	if locked && p.flagged {
+	switch {
+	case locked && follows:
+		return appends || p.lag != 0, epoch, nil
+	case locked && p.flagged:
 		return false, 0, status.Interrupted
 	}
 	return appends, 0, nil

@@ -36,7 +36,9 @@ func (r *rights) step(p *program) error {
 		result <- err
 	}()
 	for ; err == nil && !done.Load(); a.Off += a.N {
-		_, err = p.handles.Do(row, a)
+		if _, err = p.handles.Do(row, a); err != nil {
+			err = fmt.Errorf("a later call like it: %w", err)
+		}
 	}
 	if p.random.IntN(6) == 0 { // a step is many calls
 		p.over.Store(true)
