@@ -155,7 +155,7 @@ const restoreHistory = `
 T=$M/.trash/trash/$where; cd "trash/$where"
 is() { [ "$(cat "$1")" = "$where $2" ]; }
 # having DIR WHAT. An emptied directory leaves the trash after a minute, which may be during a search.
-having() { { command grep -rlx -D skip "$where $2" "$1" 2>&1 || :; } | sed '/: No such file or directory$/d'; }
+having() { { command grep -rlx -D skip "$where $2" "$1" 2>&1 || :; } | sed -E '/: (No such file or directory|Stale file handle)$/d'; }
 back() { local from; from=$(having "$T" "$1"); restore "$from" "$2"; is "$2" "$1"; } # WHAT DESTINATION
 
 restore "$T/tree" "$PWD/tree"
