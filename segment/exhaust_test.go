@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"os"
 	"runtime"
@@ -126,6 +127,34 @@ type moment struct {
 	states int
 }
 
+// crashState is what the check of a crash depends on in one world: digests of the disk, and of what the model allows.
+type crashState struct{ disk, model uint64 }
+
+var modelSeed = maphash.MakeSeed()
+
+// crashOnce returns a crash for this moment that skips the states which the world has checked. Most are such, since
+// many sectors in flight hold what is on the disk already.
+func (w *world) crashOnce() func(sim.Chooser) {
+	var model maphash.Hash
+	model.SetSeed(modelSeed)
+	for _, id := range slices.Sorted(maps.Keys(w.chunks)) {
+		for _, s := range w.chunks[id].states {
+			fmt.Fprintln(&model, id, s.exists, s.version, s.writes, maphash.Bytes(modelSeed, s.data))
+		}
+	}
+	fmt.Fprintln(&model, w.pairs)
+	if w.checked == nil {
+		w.checked = map[crashState]bool{}
+	}
+	return func(ch sim.Chooser) {
+		d := w.disk.CrashClone(ch)
+		if s := (crashState{d.Digest(), model.Sum64()}); !w.checked[s] {
+			w.checked[s] = true
+			w.recoverFrom(d, 0)
+		}
+	}
+}
+
 // explore cuts the power where the world is, unless nothing has changed since the last
 // time: with every subset of the sectors in flight if these are no more than most, else
 // with every subset of their blocks or some of them, and the same number of tears and
@@ -139,37 +168,37 @@ func (w *world) explore(most int) {
 		return
 	}
 	w.explored = m
-	n := w.sectors()
+	n, crash := w.sectors(), w.crashOnce()
 	if n == 0 {
-		w.crash(sim.Oldest, 0)
+		crash(sim.Oldest)
 		return
 	}
 	if n < 30 && 1<<n <= most {
 		for e := new(sim.Every); e.Next(); {
-			w.crash(e, 0)
+			crash(e)
 		}
 		return
 	}
 	if b := n * 512 / blockSize; b < 30 && 1<<b <= most {
 		for e := new(sim.Every); e.Next(); {
-			w.crash(blocks(e), 0)
+			crash(blocks(e))
 		}
 	} else {
 		for range most {
-			w.crash(blocks(sim.Random(w.rnd.Uint64())), 0)
+			crash(blocks(sim.Random(w.rnd.Uint64())))
 		}
 	}
 	if 4*n <= most {
 		for k := range 4 * n {
-			w.crash(tear(n, k), 0)
+			crash(tear(n, k))
 		}
 	} else {
 		for range most {
-			w.crash(tear(n, w.rnd.IntN(4*n)), 0)
+			crash(tear(n, w.rnd.IntN(4*n)))
 		}
 	}
 	for range most {
-		w.crash(sim.Random(w.rnd.Uint64()), 0)
+		crash(sim.Random(w.rnd.Uint64()))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"testing"
@@ -35,6 +36,9 @@ func tortureTime() time.Duration {
 }
 
 const modelSize = 40 << 10 // bytes of a chunk that the model looks at
+
+// unread fills a buffer before a read, so that bytes which the read leaves out are noticed.
+var unread = bytes.Repeat([]byte{0xee}, modelSize)
 
 type state struct {
 	exists  bool
@@ -106,6 +110,8 @@ type world struct {
 	segments int      // that the store has room for; 0: 20
 	legacy   [][]byte // the last two legacy checkpoints
 	damaged  bool     // the disk is not honest: reads may fail
+
+	checked map[crashState]bool // by explore
 }
 
 // pair is a write with something beside it: the states that the two chunks come to together.
@@ -428,7 +434,9 @@ func (w *world) find(s *Store, id chunk.ID, exact bool) int {
 	info, ok := s.Stat(id)
 	var data []byte
 	if ok {
-		data = make([]byte, modelSize)
+		data = engine.Alloc(modelSize)
+		defer engine.Free(data)
+		copy(data, unread)
 		sums, err := s.Read(id, 0, 1<<31, 0, data, nil)
 		if w.damaged && errors.Is(err, status.Corrupt) {
 			return h.base + len(h.states) - 1 // it is known
@@ -522,7 +530,8 @@ func (w *world) recoverFrom(d *sim.Disk, depth int) map[chunk.ID]int {
 		w.fatal("open after a crash: %v", err)
 	}
 	found := w.check(s, false)
-	if depth > 0 && w.rnd.IntN(4) == 0 { // go on for a moment, and crash again
+	defer s.ahead.cache.expire(math.MaxUint64) // the next store gets the buffers
+	if depth > 0 && w.rnd.IntN(4) == 0 {       // go on for a moment, and crash again
 		id := chunk.ID(1000 + depth)
 		_, err := s.Write(Write{Chunk: id, Version: 1, Create: true, Data: []byte("after")})
 		if errors.Is(err, status.NoSpace) {
@@ -553,7 +562,6 @@ func (w *world) restart(ch sim.Chooser) {
 
 // mapOf returns the map of a chunk without a change of the cache, unless it is damaged. mu is held.
 func mapOf(t testing.TB, s *Store, r *record) *extentMap {
-	t.Helper()
 	if !r.cached() {
 		if m, err := readMap(s.index.files, r.place, r.id, uint32(len(s.segs)), s.segSize); err == nil {
 			return m
@@ -568,7 +576,6 @@ func mapOf(t testing.TB, s *Store, r *record) *extentMap {
 // listOf returns the chunks that a sealed segment has entries of. mu is held, and given up only if the list is damaged:
 // the cleaner would change the books under the caller.
 func listOf(t testing.TB, s *Store, g *segment) []chunk.ID {
-	t.Helper()
 	if g.opened() != nil {
 		return nil
 	}
@@ -586,7 +593,6 @@ func listOf(t testing.TB, s *Store, g *segment) []chunk.ID {
 
 // checkCache weighs the maps again, and counts what is live in their files. mu is held.
 func checkCache(t testing.TB, name string, s *Store) {
-	t.Helper()
 	x := s.index
 	var all, clean int64
 	used := make(map[uint32]bool)

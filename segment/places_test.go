@@ -16,7 +16,6 @@ import (
 // lookAt reads a chunk's bytes from off on in the places that a store has told, as somebody
 // else would. bad: some of what is there does not match its sum.
 func lookAt(t testing.TB, list []Place, sums []uint32, off uint32, buf []byte) (bad bool) {
-	t.Helper()
 	clear(buf)
 	for _, p := range list {
 		first := p.Off - uint32(p.Pre)
@@ -45,11 +44,11 @@ func lookAt(t testing.TB, list []Place, sums []uint32, off uint32, buf []byte) (
 // on the disk, or it is Busy. Bytes that do not match their sums are allowed only where the
 // cleaner has moved them meanwhile: the chunk must have other places then.
 func checkPlaces(t testing.TB, s *Store, id chunk.ID, off uint32, want []byte) {
-	t.Helper()
 	places := func() ([]Place, []uint32, error) {
 		return s.Places(id, 0, 1<<31, off, uint32(len(want)), 1<<20, nil, nil)
 	}
-	got := make([]byte, len(want))
+	got := engine.Alloc(len(want))[:len(want)]
+	defer engine.Free(got)
 	list, sums, err := places()
 	for err == nil && lookAt(t, list, sums, off, got) {
 		before := list

@@ -15,7 +15,6 @@ import (
 // checkShares counts again who has the bytes of each segment, and holds that the store has counted right. It
 // returns how much less live there is, by segment, than extents have.
 func checkShares(t testing.TB, name string, s *Store) map[uint32]int64 {
-	t.Helper()
 	type edge struct {
 		at   uint32
 		step int
@@ -68,7 +67,6 @@ func checkShares(t testing.TB, name string, s *Store) map[uint32]int64 {
 
 // checkRun holds that so many extents are known to have the bytes [pos, end); of one alone nothing need be known.
 func checkRun(t testing.TB, name string, h *shares, pos, end uint32, refs int) {
-	t.Helper()
 	if h == nil && refs == 1 {
 		return
 	}

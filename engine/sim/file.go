@@ -35,6 +35,7 @@ type file struct {
 	// pages are the durable contents that this disk has changed since it was last cloned;
 	// base those before. base, and the pages in it, are shared with clones and never change.
 	pages, base map[int64]*page
+	baseDigest  uint64
 	// loose holds, by grain number, the versions since the durable one, oldest first.
 	// What reads see is the last of them.
 	loose map[int64][]version
@@ -146,6 +147,7 @@ func (c *file) share() map[int64]*page {
 		all := make(map[int64]*page, len(c.base)+len(c.pages))
 		maps.Copy(all, c.base)
 		maps.Copy(all, c.pages)
+		c.baseDigest = c.digest()
 		c.base, c.pages = all, nil
 	}
 	return c.base
@@ -188,6 +190,7 @@ func (c *file) taint(clock uint64) {
 func (c *file) survive(ch Chooser, inflight []*pending) *file {
 	n := newFile(c.name, c.size, int(c.grain))
 	n.base, n.place = c.share(), c.place
+	n.baseDigest = c.baseDigest
 	if len(c.loose) == 0 && len(inflight) == 0 {
 		return n
 	}
