@@ -108,6 +108,7 @@ func (w *world) compare() (used int) {
 // changes under them and power is cut, and holds that recovery comes to the same with them
 // as without.
 func TestCheckpointIsTheLog(t *testing.T) {
+	t.Parallel()
 	runs, steps := 12, 250
 	if testing.Short() {
 		runs = 3

@@ -15,6 +15,7 @@ import (
 // TestCrashAtRandom runs long random histories, cleaner included, with cuts of the power
 // at any moment, tears at any sector, and cuts during recovery.
 func TestCrashAtRandom(t *testing.T) {
+	t.Parallel()
 	runs, steps := seeds.Count(12, 30), 500
 	if testing.Short() {
 		runs, steps = 5, 300
@@ -51,6 +52,7 @@ func TestCrashAtRandom(t *testing.T) {
 
 // TestCrashOnDevice is the same for a store on a device: files that come and go take part.
 func TestCrashOnDevice(t *testing.T) {
+	t.Parallel()
 	runs := 8
 	if testing.Short() {
 		runs = 2

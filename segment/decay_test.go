@@ -13,6 +13,7 @@ import (
 // TestDecay flips single bits of a closed store, one at a time, everywhere. Whatever
 // comes back must be right, or be known to be wrong: no read returns other bytes.
 func TestDecay(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, "decay", 5, blockSize)
 	for range 120 {
 		w.random()

@@ -16,6 +16,7 @@ import (
 // TestWriteErrors lets single writes fail in long random runs with power cuts. Nothing
 // that was acknowledged may be lost: frames are written again elsewhere.
 func TestWriteErrors(t *testing.T) {
+	t.Parallel()
 	runs, steps := 30, 400
 	if testing.Short() {
 		runs = 4
@@ -86,6 +87,7 @@ func TestDiskFails(t *testing.T) {
 // TestDishonestDisk loses or misdirects one write of a run, which the disk reports as
 // done. Afterwards every chunk reads right or is known to be wrong.
 func TestDishonestDisk(t *testing.T) {
+	t.Parallel()
 	runs := 300
 	if testing.Short() {
 		runs = 40

@@ -27,6 +27,7 @@ func idle(s *Store, d *sim.Disk, ticks int) {
 // TestCrashDuringReuse cuts the power while passes of several victims run, while their segments are written again,
 // and while an idle store trims, cleans and defragments.
 func TestCrashDuringReuse(t *testing.T) {
+	t.Parallel()
 	var several, trimmed, defragmented uint64
 	for run := range seeds.Of(t, seeds.Count(4, 24)) {
 		w := newWorld(t, fmt.Sprintf("reuse, seed %d", run), run, 512)

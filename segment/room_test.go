@@ -21,6 +21,7 @@ import (
 // does, in long random runs with power cuts. That costs neither segments nor the disk, and
 // nothing that was acknowledged.
 func TestHostIsFull(t *testing.T) {
+	t.Parallel()
 	runs, steps := 10, 400
 	if testing.Short() {
 		runs = 4

@@ -223,6 +223,7 @@ func (w *world) asReleased(d *sim.Disk) error {
 // TestMigration opens stores with legacy checkpoints from any time of random histories, and cuts the power while they
 // migrate.
 func TestMigration(t *testing.T) {
+	t.Parallel()
 	runs := 6
 	if testing.Short() {
 		runs = 2

@@ -41,6 +41,7 @@ func (a *tally) log(t *testing.T, took time.Duration) {
 // TestStorm runs storms: the same few in every usual run, other ones for as long as
 // VARVE_TORTURE says, the one that VARVE_SEED names.
 func TestStorm(t *testing.T) {
+	t.Parallel()
 	var sum tally
 	began := time.Now()
 	defer func() { sum.log(t, time.Since(began)) }()
