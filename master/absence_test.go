@@ -56,6 +56,7 @@ func TestGraceWithAnExpiredSession(t *testing.T) {
 
 // Async operations from before an outage destroy nothing that another mount has made or written since.
 func TestOvertakenAsyncOperations(t *testing.T) {
+	t.Parallel()
 	t.Run("the link flaps", func(t *testing.T) { overtakenAsyncOperations(t, true, false) })
 	t.Run("the leader changes", func(t *testing.T) { overtakenAsyncOperations(t, false, true) })
 	t.Run("both", func(t *testing.T) { overtakenAsyncOperations(t, true, true) })
@@ -142,6 +143,7 @@ func nextLeader(t *testing.T, m *Master, cfg Config) *Master {
 
 // A mount that is cut off across two failovers keeps W and its lock, unless any leader has given them away.
 func TestLapsedAcrossFailovers(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		other   string
 		term    int

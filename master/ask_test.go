@@ -25,6 +25,7 @@ func askHere[Answer any](t *testing.T, m *Master, what string, args any) (Answer
 
 // TestAskAnyMaster: a master that does not lead gives the leader's answer, to this process and to tools.
 func TestAskAnyMaster(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	other := c.other(lead)

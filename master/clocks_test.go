@@ -48,6 +48,7 @@ func TestClockThatIsOff(t *testing.T) {
 
 // So is a voter: another one may have to lead by its clock.
 func TestVoterClockThatIsOff(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	m := c.leader()
 	_ = c.logger.Close()

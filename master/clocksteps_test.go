@@ -82,6 +82,7 @@ func TestClockJumps(t *testing.T) {
 }
 
 func TestFailoverFromAWrongClock(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(cfg *Config) { cfg.TrashTime = time.Hour })
 	first := c.leader()
 	for _, m := range []*Master{first, c.other(first)} {

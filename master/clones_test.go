@@ -30,6 +30,7 @@ func equalCopies(t *testing.T, a, b *fakeChunkd) (n int) {
 // TestSnapshotOfDeadWriter: a mount has died while it wrote, and its copies differ. The snapshot waits until they are
 // equal, and so are the clones.
 func TestSnapshotOfDeadWriter(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -93,6 +94,7 @@ func (w *rewriter) once(servers []*fakeChunkd, text string) (wrote bool, err err
 // TestSnapshotsWhileWritten: chunks are cloned, and written, while snapshots are made without pause. No original changes
 // while its clones are made: that would be another one on each server.
 func TestSnapshotsWhileWritten(t *testing.T) {
+	t.Parallel()
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
 	b := newMount(t, m).keepAlive()
 	dir := b.mkdir(inode.Root, "d").Ino

@@ -42,6 +42,7 @@ func divergence(m *Master) string {
 // A master that has applied another entry is named, also after a restart and as the leader. It gives no image, and the
 // remedy ends the problem.
 func TestDivergence(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(cfg *Config) { cfg.ImagesKept = 1 })
 	c.agreed()
 	good := c.leader()
@@ -92,6 +93,7 @@ func TestDivergence(t *testing.T) {
 
 // A master of an older release sends no digest, so the metalogger also compares the term of an image with its log.
 func TestMetaloggerRefusesOtherTerm(t *testing.T) {
+	t.Parallel()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)

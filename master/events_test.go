@@ -26,6 +26,7 @@ func awaitEvents(t *testing.T, m *Master, kinds ...wire.EventKind) []wire.Event 
 
 // TestEventsOutliveTheLeader: a standby has the events, and goes on with them when it leads.
 func TestEventsOutliveTheLeader(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	other, s := c.other(lead), newChunkd(t, lead, 1)
@@ -65,6 +66,7 @@ func TestEventsOutliveTheLeader(t *testing.T) {
 
 // TestEventsOutliveARestart: the image of a clean stop has them.
 func TestEventsOutliveARestart(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	m := startMaster(t, cfg)
 	s := newChunkd(t, m, 1)
@@ -83,6 +85,7 @@ func TestEventsOutliveARestart(t *testing.T) {
 
 // TestHandoverEvent: the next leader knows who has ordered the handover.
 func TestHandoverEvent(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	c.level()

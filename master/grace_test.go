@@ -11,6 +11,7 @@ import (
 // TestChunkserversComeBackDuringGrace: while one mount is missing, another one that is back finds the copies
 // of its file, and gets new chunks for it.
 func TestChunkserversComeBackDuringGrace(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m, servers := cluster(t, testConfig(t, dir), 2)
 	a, _ := newMount(t, m), newMount(t, m)

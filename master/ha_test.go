@@ -169,6 +169,7 @@ func tree(t *testing.T, m *Master) (index uint64, bytesOf []byte) {
 // TestTakeover: the standby goes on where the leader died. What was answered is
 // there, what is sent again is done once, both trees are the same bytes.
 func TestTakeover(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	a := newMount(t, lead)
@@ -219,6 +220,7 @@ func TestTakeover(t *testing.T) {
 // TestStandbyRefuses: a standby serves nothing but the question who leads, and
 // says where the masters are.
 func TestStandbyRefuses(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	m := dialMount(t, c.other(lead))
@@ -247,6 +249,7 @@ func TestStandbyRefuses(t *testing.T) {
 // TestLaggingStandby: a standby that was away for so long that the leader no
 // longer has the changelog gets an image, and so does a metalogger.
 func TestLaggingStandby(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(cfg *Config) { cfg.ImagesKept = 1 })
 	lead := c.leader()
 	a := newMount(t, lead).keepAlive()
@@ -380,6 +383,7 @@ func saveImage(t *testing.T, m *Master) {
 
 // TestStandbyTakesImages: the leader leaves images to the standby.
 func TestStandbyTakesImages(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(cfg *Config) { cfg.ImageEntries = 200 })
 	lead := c.leader()
 	a := newMount(t, lead).keepAlive()
@@ -402,6 +406,7 @@ func TestStandbyTakesImages(t *testing.T) {
 // TestHandoverOfRequests: requests that are under way while leadership moves are
 // answered by one of the masters, and done once.
 func TestHandoverOfRequests(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	a := newMount(t, lead)
@@ -459,6 +464,7 @@ func (c *trio) ask(m *Master, what string, args wire.VoterArgs) error {
 // TestWipedVoter: a master whose directory was emptied has forgotten what it
 // promised. It gets no vote until it was removed and added anew.
 func TestWipedVoter(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	a := newMount(t, lead).keepAlive()
@@ -530,6 +536,7 @@ func TestWipedVoter(t *testing.T) {
 // TestChunkserversOfAStandby: chunkservers come to and go from a standby, and a
 // deposed master outlives the end of its connections to them.
 func TestChunkserversOfAStandby(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	for round := range 3 {
 		lead := c.leader()
@@ -577,6 +584,7 @@ func (f *fakeElections) Holds() bool        { return f.held.Load() }
 // TestVoterStatus: who leads, its lease, who has the virtual addresses, and how it
 // came to that, after a handover that went through those who decide about elections.
 func TestVoterStatus(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	old := c.leader()
 	c.level()
@@ -614,6 +622,7 @@ func TestVoterStatus(t *testing.T) {
 // TestVoterLag: lag is what a voter should have applied and has not, whatever its
 // log has; of one that is down nobody knows it, nor has that one the addresses.
 func TestVoterLag(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	c.level()
@@ -651,6 +660,7 @@ func TestVoterLag(t *testing.T) {
 
 // TestStandbyStart: the start of a standby is over when it has caught up, not when it comes to lead.
 func TestStandbyStart(t *testing.T) {
+	t.Parallel()
 	set := map[uint64]*metrics.Set{}
 	c := newTrio(t, func(cfg *Config) {
 		cfg.Metrics = metrics.NewSet()
@@ -679,6 +689,7 @@ func problem(t *testing.T, m *Master, text string) {
 
 // TestNoMajority: a master that is left alone says how many are missing.
 func TestNoMajority(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	c.level()
@@ -694,6 +705,7 @@ func TestNoMajority(t *testing.T) {
 
 // TestFullDisk: a voter whose disk has no room for the changelog tells so.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("a small file system is mounted; needs root")
 	}
@@ -715,6 +727,7 @@ func TestFullDisk(t *testing.T) {
 
 // TestReachable: a master that listens on all addresses is shown at one where it can be reached.
 func TestReachable(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(cfg *Config) {
 		_, port, _ := net.SplitHostPort(cfg.ClientAddr)
 		cfg.ClientAddr = "0.0.0.0:" + port
@@ -729,6 +742,7 @@ func TestReachable(t *testing.T) {
 // TestWithAnOlderMaster: what an older version could not read in an image is not logged while a master may be one, and
 // mounts do not leave to the chunkservers what it would not ask for.
 func TestWithAnOlderMaster(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	known := func(want bool) func() bool {

@@ -22,6 +22,7 @@ import (
 )
 
 func TestLocksAcrossMounts(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease, cfg.SessionKeep = 300*time.Millisecond, 500*time.Millisecond
@@ -157,6 +158,7 @@ func TestAdmin(t *testing.T) {
 }
 
 func TestSetGoalOfATree(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 3)
 	a := newMount(t, m).keepAlive()
@@ -197,6 +199,7 @@ func TestSetGoalOfATree(t *testing.T) {
 
 // TestGoalThroughAMount: a mount passes on what its tools ask, for a user and in parts.
 func TestGoalThroughAMount(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, _ := cluster(t, testConfig(t, t.TempDir()), 3)
 	a := newMount(t, m).keepAlive()
@@ -315,6 +318,7 @@ func (n nonsense) Fields(*codec.Codec) {}
 
 // TestLongAnswer: an answer that no message can hold is refused.
 func TestLongAnswer(t *testing.T) {
+	t.Parallel()
 	s := wire.Status{Mounts: make([]wire.MountStatus, 100)}
 	if _, err := new(request).adminReply(s); err != nil {
 		t.Error(err)

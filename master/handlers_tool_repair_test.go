@@ -13,6 +13,7 @@ import (
 
 // TestRepair: a lost chunk is replaced by an older copy, or by zeros, but not while a chunkserver is away that may have it.
 func TestRepair(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	cfg.ServerWait = time.Minute
 	m, servers := cluster(t, cfg, 2)

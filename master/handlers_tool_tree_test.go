@@ -12,6 +12,7 @@ import (
 
 // TestTrashTimeOfATree: a trash time is set where the old one is within bounds, and counted by value, once for each name.
 func TestTrashTimeOfATree(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, _ := cluster(t, testConfig(t, t.TempDir()), 1)
 	a := newMount(t, m).keepAlive()

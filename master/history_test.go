@@ -79,6 +79,7 @@ func seen(t *testing.T, m *Master, of, name string, want float64) map[int64]floa
 // TestHistoryFailover: the series go on when another of three masters leads, and when the one that was killed
 // comes back; all have the same.
 func TestHistoryFailover(t *testing.T) {
+	t.Parallel()
 	c := &trio{t: t, peers: map[uint64]string{}, dirs: map[uint64]string{}, cfg: map[uint64]Config{}, masters: map[uint64]*Master{}}
 	t.Cleanup(c.stop)
 	for id := uint64(1); id <= 3; id++ {
@@ -126,6 +127,7 @@ func TestHistoryFailover(t *testing.T) {
 // TestHistoryRestart: what a master has saved is there again, after a kill and after a stop, and damage of the
 // file does not keep it from starting.
 func TestHistoryRestart(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	cfg.historyEvery = 100 * time.Millisecond
 	file := filepath.Join(cfg.Dir, history.FileName)
@@ -161,6 +163,7 @@ func TestHistoryRestart(t *testing.T) {
 // TestHistoryOfDisks: what a chunkserver tells of its disks' work becomes rates and latencies; the path may be written
 // with one slash, as people do.
 func TestHistoryOfDisks(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	s := newChunkd(t, m, 7)
 	if err := s.conn.Call(t.Context(), &wire.DiskLoad{Nanos: 10e9, Disks: []wire.DiskCalls{
@@ -182,6 +185,7 @@ func TestHistoryOfDisks(t *testing.T) {
 
 // TestHistoryOfPrograms: what mounts tell of their programs is summed up.
 func TestHistoryOfPrograms(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	for range 2 {
 		newMount(t, m).keepAlive().must(&wire.Activity{Nanos: 2e9, Did: wire.Usage{Ops: 30}}, &wire.ActivityReply{})
@@ -192,6 +196,7 @@ func TestHistoryOfPrograms(t *testing.T) {
 // TestHistoryOfAStart: while a new leader waits for the chunkservers, what they have is not known. It would look as if all
 // chunks had been lost for a moment, at each failover.
 func TestHistoryOfAStart(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	m := startMaster(t, cfg)
 	newChunkd(t, m, 7)
@@ -228,6 +233,7 @@ func TestHistoryOfAStart(t *testing.T) {
 
 // TestHistoryAnswers: what there is no history of is an error, and each span has its steps.
 func TestHistoryAnswers(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	for span, want := range map[string][2]float64{"": {1, 3600}, "hour": {1, 3600}, "day": {60, 1440}, "Day": {60, 1440}, "month": {1800, 1488}, "years": {86400, 731}} {
 		h, err := askHere[wire.History](t, m, wire.AskHistory, wire.HistoryArgs{Span: span})

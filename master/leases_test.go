@@ -55,6 +55,7 @@ func (mt *mount) finish(ino inode.Ino, loc wire.ChunkLoc, size uint64) {
 }
 
 func TestCreateWriteCommitRead(t *testing.T) {
+	t.Parallel()
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 3)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
@@ -121,6 +122,7 @@ func TestCommitWithoutRightIsRefused(t *testing.T) {
 }
 
 func TestLeaseFail(t *testing.T) {
+	t.Parallel()
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
 	a := newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
@@ -252,6 +254,7 @@ func TestFreshChunkThatNobodyTookGetsANewSet(t *testing.T) {
 }
 
 func TestNoServers(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.ServerWait = 300 * time.Millisecond
@@ -309,6 +312,7 @@ func TestReadersWaitForServersThatComeBack(t *testing.T) {
 }
 
 func TestLostServerIsReplaced(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 3)
 	a := newMount(t, m).keepAlive()
@@ -331,6 +335,7 @@ func TestLostServerIsReplaced(t *testing.T) {
 }
 
 func TestTrouble(t *testing.T) {
+	t.Parallel()
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
 	a := newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
@@ -350,6 +355,7 @@ func TestTrouble(t *testing.T) {
 }
 
 func TestWriterOfAShortChunkIsAskedToPause(t *testing.T) {
+	t.Parallel()
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 3)
 	a := newMount(t, m).keepAlive()
 	ino, loc := a.create("f")

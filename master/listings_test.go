@@ -55,6 +55,7 @@ func TestMissing(t *testing.T) {
 
 // A master that has just begun to lead lists missing chunks when it has loaded all.
 func TestMissingWhileLoading(t *testing.T) {
+	t.Parallel()
 	m, _ := cluster(t, testConfig(t, t.TempDir()), 2)
 	a := newMount(t, m).keepAlive()
 	for i := range chunks.ScanStep + 1 {
@@ -84,6 +85,7 @@ func TestMissingWhileLoading(t *testing.T) {
 
 // TestOpenFiles: files that are written and files that were removed are listed, by mount if one is named.
 func TestOpenFiles(t *testing.T) {
+	t.Parallel()
 	m, _ := cluster(t, testConfig(t, t.TempDir()), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	written, _ := a.create("written")

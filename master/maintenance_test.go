@@ -74,6 +74,7 @@ func TestMaintenance(t *testing.T) {
 
 // TestMaintenanceGoesOn: a new leader knows who is in maintenance, and what that one had told it before it went.
 func TestMaintenanceGoesOn(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	other := c.other(lead)

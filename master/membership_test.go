@@ -35,6 +35,7 @@ func (c *trio) add(id uint64) {
 
 // A voter that catches up by an image never sees the entries that have changed the membership meanwhile.
 func TestImageBringsMembership(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(cfg *Config) { cfg.ImagesKept = 1 })
 	away := c.other(c.leader()).cfg
 	c.level()
@@ -73,6 +74,7 @@ func TestImageBringsMembership(t *testing.T) {
 
 // While one of three is down, the removal of another would stop the cluster, and could not be undone.
 func TestRemovalKeepsMajority(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	down := c.other(c.leader())
 	c.level()
@@ -92,6 +94,7 @@ func TestRemovalKeepsMajority(t *testing.T) {
 
 // A master that has run alone has other entries under the same indexes and terms.
 func TestAddRefusesUsedDirectory(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	cfg := testConfig(t, t.TempDir())
 	cfg.ID = 4

@@ -10,6 +10,7 @@ import (
 
 // TestTablesOfSessionsFollow: what the loop keeps about all sessions together follows a return and an end.
 func TestTablesOfSessionsFollow(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease = 1 << 40
 	m := startMaster(t, cfg)

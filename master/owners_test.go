@@ -11,6 +11,7 @@ import (
 
 // TestMappingAtTheMaster: a mount that checks nothing itself gets no more than the users of its rule could.
 func TestMappingAtTheMaster(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	server := newChunkd(t, m, 1)
 	holder := newMount(t, m).keepAlive()
@@ -84,6 +85,7 @@ func TestMappingAtTheMaster(t *testing.T) {
 
 // TestRuleChangeWaitsForW: a new rule is logged when the mounts have given back W, or when their time is over.
 func TestRuleChangeWaitsForW(t *testing.T) {
+	t.Parallel()
 	for answers, limit := range map[bool]time.Duration{true: time.Minute, false: 300 * time.Millisecond} {
 		cfg := testConfig(t, t.TempDir())
 		cfg.RecallLimit = limit

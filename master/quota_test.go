@@ -90,6 +90,7 @@ func TestQuotaRefuses(t *testing.T) {
 // TestSoftQuotaBeginsAnew: a soft limit is a hard one when its time is over, until the use is below it. Then it may be passed again,
 // at once.
 func TestSoftQuotaBeginsAnew(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	a := newMount(t, m).keepAlive()
 	d := a.mkdir(inode.Root, "d").Ino

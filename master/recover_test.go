@@ -49,6 +49,7 @@ func witness(t *testing.T, m *Master, epoch uint64, mark chunk.Mark) (uint64, ch
 // TestOlderThanChunkservers: a master whose directory is older than what a chunkserver has seen serves reads only and
 // tells the chunkserver nothing, however often it starts. The newer directory goes on, and after Recover so does it.
 func TestOlderThanChunkservers(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	m := startMaster(t, cfg)
 	a := newMount(t, m)
@@ -97,6 +98,7 @@ func TestOlderThanChunkservers(t *testing.T) {
 
 // TestLaterEpoch: a master that is below the epoch of a chunkserver says which one it needs, and gets it by Recover.
 func TestLaterEpoch(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	m := startMaster(t, cfg)
 	if e, _ := witness(t, m, 4000, chunk.Mark{}); e != 0 {
@@ -123,6 +125,7 @@ func TestLaterEpoch(t *testing.T) {
 // TestRecoverYoungMetalogger: a metalogger that has fetched no image yet has all of
 // the changelog, from which a master starts.
 func TestRecoverYoungMetalogger(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	a := newMount(t, lead).keepAlive()
@@ -163,6 +166,7 @@ func TestRecoverYoungMetalogger(t *testing.T) {
 // TestBackupWithoutLaterFiles: a master begins a new file while its directory is copied, and log/newest is copied last.
 // That is a good backup of an earlier moment. It looks like a directory that has lost its end, and so needs Recover.
 func TestBackupWithoutLaterFiles(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	if _, _, _, err := firstImage(cfg.Dir, time.Now()); err != nil {
 		t.Fatal(err)
@@ -221,6 +225,7 @@ func (mt *mount) rewrite(ino inode.Ino) wire.ChunkLoc {
 // replaces has given: chunkservers have bytes under them, and mounts files. What that
 // history has written of a file that the backup has is not lost.
 func TestRecoverGivesNoNumberAgain(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	m, servers := cluster(t, cfg, 2)
 	a := newMount(t, m).keepAlive()
@@ -277,6 +282,7 @@ func TestRecoverGivesNoNumberAgain(t *testing.T) {
 }
 
 func TestRecoveredUnderAnOldNumber(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	kill(startMaster(t, cfg))
 	if _, err := Recover(cfg.Dir, 3, 0, cfg.Log); err != nil {
@@ -290,6 +296,7 @@ func TestRecoveredUnderAnOldNumber(t *testing.T) {
 
 // TestCodingWaitsForMounts: a mount that has not come back to a new leader is not taken for one of an earlier version.
 func TestCodingWaitsForMounts(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	m := startMaster(t, cfg)
 	a := newMount(t, m)

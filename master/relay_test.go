@@ -74,6 +74,7 @@ func TestStatusOfAStandby(t *testing.T) {
 
 // TestStatusBeforeALeader: a master that has never heard of a leader says that it knows nothing.
 func TestStatusBeforeALeader(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	lead := c.leader()
 	c.level()

@@ -12,6 +12,7 @@ import (
 
 // TestNothingOvertakesQueuedReplies has the loop grant R in a busy turn, and send something itself before that ends.
 func TestNothingOvertakesQueuedReplies(t *testing.T) {
+	t.Parallel()
 	for name, follow := range map[string]func(l *loop, s *session){
 		"revocation": func(l *loop, s *session) { l.caps.Revoke(nil, s.id, inode.Root, 0) },
 		"reply":      nil,

@@ -29,6 +29,7 @@ func isHandler(f *ast.FuncDecl) bool {
 }
 
 func TestEveryHandlerHasARow(t *testing.T) {
+	t.Parallel()
 	paths, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -94,6 +95,7 @@ func everyRequest(selected func(*row) bool) (list []wire.Message) {
 }
 
 func TestGateIsClosedToOtherRoles(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	tool, err := link.Dial(t.Context(), "tcp", m.ClientAddr().String(),
 		link.Config{Key: testKey, Role: wire.RoleAdmin, Want: wire.RoleMaster}, nil)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestRestartKeepsEverything(t *testing.T) {
+	t.Parallel()
 	for _, clean := range []bool{true, false} {
 		t.Run(fmt.Sprint("clean=", clean), func(t *testing.T) {
 			dir := t.TempDir()
@@ -70,6 +71,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 }
 
 func TestGraceWaitsForMountsThatMayHoldRights(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, testConfig(t, dir))
 	a, b := newMount(t, m), newMount(t, m)
@@ -109,6 +111,7 @@ func TestGraceWaitsForMountsThatMayHoldRights(t *testing.T) {
 
 // TestToolsWaitForMounts: a mount that has not come back relies on what a tool is about to change.
 func TestToolsWaitForMounts(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, testConfig(t, dir))
 	a := newMount(t, m)
@@ -143,6 +146,7 @@ func TestToolsWaitForMounts(t *testing.T) {
 }
 
 func TestGraceEndsWithTheLease(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	dir := t.TempDir()
 	cfg := testConfig(t, dir)
@@ -167,6 +171,7 @@ func TestGraceEndsWithTheLease(t *testing.T) {
 
 // A chunk that nobody has written yet is not missing after a restart; one that was, is.
 func TestUnwrittenChunkIsNotMissing(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m, servers := cluster(t, testConfig(t, dir), 3)
 	a := newMount(t, m)
@@ -201,6 +206,7 @@ func TestUnwrittenChunkIsNotMissing(t *testing.T) {
 }
 
 func TestLeaseOfBeforeARestartGoesOn(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m, servers := cluster(t, testConfig(t, dir), 3)
 	a := newMount(t, m)
@@ -242,6 +248,7 @@ func TestLeaseOfBeforeARestartGoesOn(t *testing.T) {
 }
 
 func TestCommitOfALeaseOfBeforeARestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m, servers := cluster(t, testConfig(t, dir), 2)
 	a := newMount(t, m)
@@ -265,6 +272,7 @@ func TestCommitOfALeaseOfBeforeARestart(t *testing.T) {
 }
 
 func TestAtMostOnce(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, testConfig(t, dir))
 	a := newMount(t, m)
@@ -295,6 +303,7 @@ func TestAtMostOnce(t *testing.T) {
 // TestLeaseSentAgain: the answer to a Lease was lost with the master that gave it, and the next one is asked before it knows of any
 // copy. It must not take that for a lease without copies: nobody could read or write the chunk any more.
 func TestLeaseSentAgain(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m, servers := cluster(t, testConfig(t, dir), 2)
 	a := newMount(t, m)
@@ -327,6 +336,7 @@ func TestLeaseSentAgain(t *testing.T) {
 }
 
 func TestSentAgainWhileUnderWay(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	b.lookup(inode.Root, "f")
@@ -353,6 +363,7 @@ func TestSentAgainWhileUnderWay(t *testing.T) {
 // TestManyMountsAndKills lets mounts change the tree while the master is killed
 // again and again: whatever was acknowledged must be there.
 func TestManyMountsAndKills(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	cfg := testConfig(t, dir)
 	cfg.ImageEntries = 50
@@ -413,6 +424,7 @@ func TestManyMountsAndKills(t *testing.T) {
 // TestImagesFollowTheLog: many small changes fill the changelog's files, whatever the changes
 // themselves have: an image comes, and a start has little to read.
 func TestImagesFollowTheLog(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	cfg.ImageBytes, cfg.ImageEvery = 1<<20, 100*time.Hour
 	m := startMaster(t, cfg)
@@ -437,6 +449,7 @@ func TestImagesFollowTheLog(t *testing.T) {
 // TestLapsedMountComesFirst: a mount that was cut off until its capability went to another one does not get it
 // back from the next master because it is the first to ask, whether or not the other one has told of a change yet.
 func TestLapsedMountComesFirst(t *testing.T) {
+	t.Parallel()
 	t.Run("told", func(t *testing.T) { lapsedMountComesFirst(t, true) })
 	t.Run("not told", func(t *testing.T) { lapsedMountComesFirst(t, false) })
 }
@@ -485,6 +498,7 @@ func lapsedMountComesFirst(t *testing.T, told bool) {
 // TestCopiesMadeAfterARestart: under a lease of an earlier master a mount has copies made of which chunkservers tell
 // a moment later. Nobody may take their chunk for lost, or for never written, meanwhile.
 func TestCopiesMadeAfterARestart(t *testing.T) {
+	t.Parallel()
 	// begin returns a mount whose first write to a file went out after a restart.
 	begin := func(t *testing.T) (*Master, []*fakeChunkd, *mount, inode.Ino, wire.ChunkLoc) {
 		dir := t.TempDir()
@@ -608,6 +622,7 @@ func TestCopiesMadeAfterARestart(t *testing.T) {
 
 // A chunk is not called gone because its copies, made under an earlier leader's lease, have yet to be reported.
 func TestLayoutAwaitsNewCopiesAfterARestart(t *testing.T) {
+	t.Parallel()
 	cfg := patientConfig(t)
 	m, servers := cluster(t, cfg, 2)
 	a := newMount(t, m)

@@ -42,6 +42,7 @@ func TestChangesRecallNames(t *testing.T) {
 }
 
 func TestContendedDirectoryIsNotRecalledByName(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -164,6 +165,7 @@ func TestAcquireIsAnsweredWhenItsMountIsAsked(t *testing.T) {
 }
 
 func TestExpiredSessionBlocksNobodyForLong(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease = 300 * time.Millisecond
@@ -192,6 +194,7 @@ func TestExpiredSessionBlocksNobodyForLong(t *testing.T) {
 // A mount that lives may take as long as it needs to give a file back: it may be
 // waiting for a chunkserver.
 func TestLivingMountIsNeverExpelled(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.RecallLimit = 100 * time.Millisecond

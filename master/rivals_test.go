@@ -53,6 +53,7 @@ func TestSharedAddress(t *testing.T) {
 // TestOutOfReach: a chunkserver that is not where mounts are sent to is a problem, and nothing is
 // placed on it while others have room.
 func TestOutOfReach(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	lost := newFake(t, 5)
 	lost.addr = newFake(t, 7).addr // where another one answers, which this master does not know

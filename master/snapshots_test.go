@@ -90,6 +90,7 @@ func TestCloneBeforeWrite(t *testing.T) {
 // TestSnapshotHasWhatWasWritten: mounts tell what they have written below the source, and do not write there before the
 // snapshot has begun. Elsewhere nobody waits.
 func TestSnapshotHasWhatWasWritten(t *testing.T) {
+	t.Parallel()
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	dir := b.mkdir(inode.Root, "d").Ino
@@ -124,6 +125,7 @@ func TestSnapshotHasWhatWasWritten(t *testing.T) {
 
 // TestSnapshotNeedsAllToKnow: a chunkserver of an older version could not clone.
 func TestSnapshotNeedsAllToKnow(t *testing.T) {
+	t.Parallel()
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 1)
 	older := newFake(t, chunk.Server(2))
 	older.old = true
@@ -137,6 +139,7 @@ func TestSnapshotNeedsAllToKnow(t *testing.T) {
 
 // TestSnapshotGoesOnAfterCrash: what a master has begun the next one ends, so that the copy is there as a whole.
 func TestSnapshotGoesOnAfterCrash(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m, _ := cluster(t, testConfig(t, dir), 1)
 	a := newMount(t, m).keepAlive()
@@ -179,6 +182,7 @@ func TestSnapshotGoesOnAfterCrash(t *testing.T) {
 
 // A snapshot that falls due takes nothing from a writer that is cut off: it is taken when that is back.
 func TestRoutineSnapshotWaitsForSilentWriter(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease, cfg.SessionKeep = 1<<40, 1<<50
 	m, servers := cluster(t, cfg, 2)

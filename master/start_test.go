@@ -11,6 +11,7 @@ import (
 )
 
 func TestBadStarts(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, testConfig(t, dir))
 	bad := func(what string, change func(*Config), want string) {

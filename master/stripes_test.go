@@ -68,6 +68,7 @@ func (x *streaming) finish() {
 }
 
 func TestSealAndHideAreExecutedOnce(t *testing.T) {
+	t.Parallel()
 	x := newStreaming(t)
 	hide := &wire.Hide{Ino: x.ino, Chunk: x.loc.Chunk, From: 1, To: 3}
 	for range 2 {
@@ -87,6 +88,7 @@ func TestSealAndHideAreExecutedOnce(t *testing.T) {
 }
 
 func TestNewLeaderDropsParts(t *testing.T) {
+	t.Parallel()
 	x := newStreaming(t)
 	x.restart()
 	x.fails(x.seal, status.NoChunk)
@@ -97,6 +99,7 @@ func TestNewLeaderDropsParts(t *testing.T) {
 }
 
 func TestPartsAreForTheWriterAlone(t *testing.T) {
+	t.Parallel()
 	x := newStreaming(t)
 	other, seal := newMount(t, x.master), *x.seal
 	other.fails(&wire.NewParts{Ino: x.ino, Chunk: x.loc.Chunk}, status.NoLease)
@@ -108,6 +111,7 @@ func TestPartsAreForTheWriterAlone(t *testing.T) {
 }
 
 func TestEarlierMountGetsNoLocationOfAStripe(t *testing.T) {
+	t.Parallel()
 	x := newStreaming(t)
 	x.must(x.seal, nil)
 	x.finish()

@@ -25,6 +25,7 @@ func (mt *mount) narrow(m *Master) (logged state.Summary) {
 // TestMissingMountHoldsUpItsOwn: a new leader serves all but what a missing mount has cached, made, written or locked,
 // before or after its summary was narrowed. The mount keeps all that when it comes.
 func TestMissingMountHoldsUpItsOwn(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, lastingConfig(t, dir))
 	lost, b := newMount(t, m), newMount(t, m)
@@ -88,6 +89,7 @@ func TestMissingMountHoldsUpItsOwn(t *testing.T) {
 
 // TestGrantWaitsForSummary: when a mount hears of a grant, the changelog has a summary that allows it.
 func TestGrantWaitsForSummary(t *testing.T) {
+	t.Parallel()
 	m := startMaster(t, lastingConfig(t, t.TempDir()))
 	a, b := newMount(t, m), newMount(t, m)
 	f := b.mkfile(inode.Root, "f").Ino
@@ -102,6 +104,7 @@ func TestGrantWaitsForSummary(t *testing.T) {
 // TestScanCostsFewEntries: after some misses a summary allows every inode, and a missing mount then holds up changes, but
 // no reads.
 func TestScanCostsFewEntries(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, lastingConfig(t, dir))
 	lost, b := newMount(t, m), newMount(t, m)
@@ -180,6 +183,7 @@ func TestBriefSummary(t *testing.T) {
 
 // TestFalsePositiveCostsNothing: what a filter has, but the summary does not allow, is not revoked.
 func TestFalsePositiveCostsNothing(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, lastingConfig(t, dir))
 	a, b := newMount(t, m), newMount(t, m)

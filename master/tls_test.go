@@ -25,6 +25,7 @@ func refusesOld(t *testing.T, addr string, role, want wire.Role) bool {
 
 // TestRequireTLS: the master names who would be locked out, does so only by force, and keeps it over a restart.
 func TestRequireTLS(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	m := startMaster(t, cfg)
 	modern, old := newMount(t, m).keepAlive(), dialMountWithout(t, m, wire.Supported)
@@ -70,6 +71,7 @@ func TestRequireTLS(t *testing.T) {
 
 // TestVotersRequireTLS: the standby and the metalogger follow the leader.
 func TestVotersRequireTLS(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	for _, on := range []bool{true, false} {
 		eventually(t, "the leader has heard all voters", func() bool {

@@ -23,6 +23,7 @@ func trashed(m *Master) uint64 {
 
 // TestTrashExpires: what was removed is looked up in the trash, and gone when its time is over.
 func TestTrashExpires(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	cfg.TrashTime = time.Second
 	m := startMaster(t, cfg)
@@ -44,6 +45,7 @@ func TestTrashExpires(t *testing.T) {
 
 // TestTrashYields: when disks run full, the trash is given up before its time.
 func TestTrashYields(t *testing.T) {
+	t.Parallel()
 	for _, keep := range []bool{true, false} {
 		cfg := testConfig(t, t.TempDir())
 		cfg.TrashTime, cfg.KeepTrash = time.Hour, keep
@@ -80,6 +82,7 @@ func TestTrashYields(t *testing.T) {
 
 // TestTrashMakesRoom: a mount that finds no space gets what the trash has, whatever the chunkservers have said last.
 func TestTrashMakesRoom(t *testing.T) {
+	t.Parallel()
 	for _, keep := range []bool{true, false} {
 		cfg := testConfig(t, t.TempDir())
 		cfg.TrashTime, cfg.KeepTrash = time.Hour, keep
@@ -144,6 +147,7 @@ func TestLongestTrashTime(t *testing.T) {
 
 // TestMoveOutOfTrashNeedsQuota: all owners in a directory need room, however large it is, but not for what stays.
 func TestMoveOutOfTrashNeedsQuota(t *testing.T) {
+	t.Parallel()
 	const files = trashkeeper.StepsPerTurn + 1
 	cfg := testConfig(t, t.TempDir())
 	cfg.TrashTime = time.Hour

@@ -13,6 +13,7 @@ import (
 // TestTrashWorkThatOutlastsItsPart: what is over when the time of a part is, counts as done. The tool would ask
 // for it again, and hear that it is not in the trash.
 func TestTrashWorkThatOutlastsItsPart(t *testing.T) {
+	t.Parallel()
 	for name, paths := range map[string][]string{
 		"a file":                       {"d/f"},
 		"a directory that is left":     {"d"},

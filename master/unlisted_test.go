@@ -35,6 +35,7 @@ func chmodOf(ino inode.Ino) *wire.SetAttr {
 // TestUnlistedAreRevoked: a change waits for a mount whose filter has the inode, before and after its list has come,
 // and for no other.
 func TestUnlistedAreRevoked(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := startMaster(t, lastingConfig(t, dir))
 	a, b := newMount(t, m), newMount(t, m)
