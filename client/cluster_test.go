@@ -20,6 +20,7 @@ import (
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig/servers"
+	"github.com/varvefs/varve/test/tmpfs"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -31,7 +32,7 @@ var (
 func TestMain(m *testing.M) {
 	servers.RunRole()
 	patientDials = !latency.Enforced()
-	os.Exit(m.Run())
+	os.Exit(tmpfs.Run(m))
 }
 
 func testLog(who string) *slog.Logger {
@@ -55,7 +56,7 @@ type testChunkd = servers.Server
 func startCluster(t testing.TB, n int, killable bool) *cluster {
 	t.Helper()
 	if p, ok := t.(interface{ Parallel() }); ok {
-		p.Parallel() // most of a test's time is waiting for disks
+		p.Parallel() // most of a test's time is waiting
 	}
 	return newCluster(t, n, killable)
 }

@@ -21,15 +21,31 @@ import (
 // as one that asks the master for each change, and leaves the same for others to see.
 func TestTwins(t *testing.T) { compareTwins(t, biography) }
 
+// twinLife changes a directory as a seed says, and tells what the mounts have answered.
+type twinLife func(t *testing.T, c, other *Client, dir inode.Ino, seed uint64) []string
+
+// twinShards is how many clusters share the seeds. A life is a long chain of round trips.
+const twinShards = 3
+
 // compareTwins has both kinds of mount live the same lives, each in a new directory, and compares what they tell.
-func compareTwins(t *testing.T, life func(t *testing.T, c, other *Client, dir inode.Ino, seed uint64) []string) {
-	t.Helper()
+func compareTwins(t *testing.T, life twinLife) {
+	t.Parallel()
+	for shard := range uint64(twinShards) {
+		t.Run(fmt.Sprint(shard), func(t *testing.T) { compareShard(t, life, shard) })
+	}
+}
+
+func compareShard(t *testing.T, life twinLife, shard uint64) {
+	const each = 50
 	cl := startCluster(t, 1, false)
 	p := startProxy(t, cl.ClientAddr)
 	async := cl.connect(func(c *Config) { c.Masters = []string{p.ln.Addr().String()} })
 	direct, other := cl.connect(func(c *Config) { c.Intents = "" }), cl.connect(nil)
 	one, two := alone(t, async, "async"), mkdir(t, direct, direct.Root(), "direct")
-	for seed := range seeds.Of(t, 150) {
+	for seed := range seeds.Of(t, twinShards*each) {
+		if seed/each%twinShards != shard {
+			continue
+		}
 		here, there := mkdir(t, async, one, fmt.Sprint(seed)), mkdir(t, direct, two, fmt.Sprint(seed))
 		if err := async.early.drain(bg); err != nil {
 			t.Fatal(err)
