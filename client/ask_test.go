@@ -18,16 +18,23 @@ func TestToolWaitsForAsyncOperations(t *testing.T) {
 	c := startCluster(t, 1, false).connect(nil)
 	top := alone(t, c, "top")
 	inner := mkdir(t, c, top, "inner")
-	for mode := range uint32(20) {
+	// A round decides if the change is open before the question, and the question has not given up on it.
+	mode, decided := uint32(0), 0
+	eventually(t, "20 questions have followed an async operation", func() bool {
+		mode = (mode + 1) % 0o100
 		_, err := c.SetAttr(bg, top, wire.SetAttr{Valid: wire.SetMode, Mode: 0o700 + mode})
 		noError(t, err)
+		_, before := c.early.progress()
 		asked := c.now()
 		_, err = c.Ask(bg, inner, wire.AskPaths, fmt.Appendf(nil, `{"ino":%d}`, inner))
 		noError(t, err)
 		if _, open := c.early.progress(); open > 0 && c.now()-asked < int64(tellPatience) {
 			t.Fatalf("the question has overtaken %d operations", open)
+		} else if before > 0 && open == 0 {
+			decided++
 		}
-	}
+		return decided == 20
+	})
 }
 
 // 'varve trash restore' right after rm must find the file, however long a failover between the two takes.
@@ -106,7 +113,7 @@ func TestLaterChangesDoNotCountForAnOpenOne(t *testing.T) {
 // A new leader that waits for a missing mount holds changes back, and answers questions.
 func TestToolStaysBehindChangeInGracePeriod(t *testing.T) {
 	t.Parallel()
-	cl := newLeased(t, 1, false, nil, 4*tellPatience)
+	cl := newLeased(t, 1, false, nil, time.Hour)
 	p := startProxy(t, cl.ClientAddr)
 	c := cl.connect(nil)
 	ctx, stop := context.WithTimeout(bg, latency.Hang)
@@ -119,19 +126,22 @@ func TestToolStaysBehindChangeInGracePeriod(t *testing.T) {
 	p.part(true)
 	defer p.heal()
 	cl.StopMaster()
-	renamed := make(chan error, 1)
-	go func() { renamed <- c.Rename(ctx, top, "old", top, "new", 0) }()
-	select {
-	case err := <-renamed:
-		noError(t, err)
-	case <-time.After(4 * tellPatience):
-		cl.StartMaster()
-		t.Skip("the machine has stalled, and the lease has run out before the rename")
-	}
+	noError(t, c.Rename(ctx, top, "old", top, "new", 0))
+	opens := c.ses.Opens()
 	cl.StartMaster()
-	paths, err := c.Ask(ctx, inner, wire.AskPaths, fmt.Appendf(nil, `{"ino":%d}`, inner))
-	if err != nil || !strings.Contains(string(paths), "new/inner") {
-		t.Errorf("the paths are %s, %v", paths, err)
+	answer := make(chan string, 1)
+	go func() {
+		paths, err := c.Ask(ctx, inner, wire.AskPaths, fmt.Appendf(nil, `{"ino":%d}`, inner))
+		answer <- fmt.Sprint(string(paths), err)
+	}()
+	eventually(t, "the mount has reached the new leader", func() bool { return c.ses.Opens() > opens })
+	time.Sleep(2*tellPatience + time.Second)
+	if _, open := c.early.progress(); open == 0 {
+		t.Error("the rename has not waited for the missing mount")
+	}
+	p.heal()
+	if got := <-answer; !strings.Contains(got, "new/inner") {
+		t.Errorf("the paths are %s", got)
 	}
 }
 

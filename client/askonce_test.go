@@ -61,14 +61,17 @@ func (o orders) make(dir inode.Ino, name string, kind inode.Kind, mode uint32) i
 	return n.Attr.Ino
 }
 
+// trashOrder is an order about a name with some versions in the trash.
+type trashOrder struct {
+	what           string
+	kind           inode.Kind
+	versions, left int
+	renamed        bool // the last version is not removed, but emptied and renamed
+}
+
 func TestTrashOrderIsExecutedOnce(t *testing.T) {
 	t.Parallel()
-	for _, tc := range []struct {
-		what           string
-		kind           inode.Kind
-		versions, left int
-		renamed        bool // the last version is not removed, but emptied and renamed
-	}{
+	for _, tc := range []trashOrder{
 		{wire.AskTrashRestore, inode.FIFO, 1, 0, false}, {wire.AskTrashRestore, inode.FIFO, 3, 2, false},
 		{wire.AskTrashPurge, inode.FIFO, 1, 0, false}, {wire.AskTrashPurge, inode.FIFO, 3, 2, false},
 		{wire.AskTrashRestore, inode.Dir, 2, 1, false}, {wire.AskTrashPurge, inode.Dir, 2, 1, false},
@@ -76,38 +79,49 @@ func TestTrashOrderIsExecutedOnce(t *testing.T) {
 		{wire.AskTrashRestoreSome, inode.FIFO, 3, 0, false}, {wire.AskTrashPurgeSome, inode.FIFO, 3, 0, false},
 	} {
 		t.Run(fmt.Sprint(tc), func(t *testing.T) {
-			o := newOrders(t)
-			_, err := o.SetAttr(bg, inode.Root, wire.SetAttr{Valid: inode.SetTrash, Trash: 3600})
-			noError(t, err)
-			for i := range tc.versions {
-				if ino := o.make(inode.Root, "gone", tc.kind, 0o700); tc.kind == inode.Dir {
-					o.make(ino, "inner", inode.FIFO, 0o600)
-					noError(t, o.Remove(bg, ino, "inner", false))
-				}
-				if tc.renamed && i == tc.versions-1 {
-					noError(t, o.Rename(bg, inode.Root, "gone", inode.Root, "other", 0))
-				} else {
-					noError(t, o.Remove(bg, inode.Root, "gone", tc.kind == inode.Dir), o.early.drain(bg))
-				}
-			}
-			args := wire.TrashWorkArgs{Ino: uint64(inode.Root), Paths: []string{"gone"}}
-			if tc.what == wire.AskTrashRestoreSome || tc.what == wire.AskTrashPurgeSome {
-				args.Only = &wire.TrashChoice{Every: true}
-			}
-			replies := repeat[wire.TrashWorkReply](o, tc.what, args, nil)
-			if r := replies[2]; replies[0].More || replies[1].More {
-				t.Skip("the machine is so slow that the order has taken several parts")
-			} else if !r.More && r.Done != 1 || len(r.Items) > 0 && r.Items[0].Error != "" {
-				t.Errorf("the answers are %+v", replies)
-			}
-			var list wire.TrashListReply
-			text, err := o.Ask(bg, inode.Root, wire.AskTrashList, fmt.Appendf(nil, `{"ino":%d}`, inode.Root))
-			noError(t, err, json.Unmarshal(text, &list))
-			if len(list.Entries) != tc.left {
-				t.Errorf("the trash has %s, want %d entries", text, tc.left)
-			}
+			t.Parallel()
+			eventually(t, "the order is executed in one part", func() bool { return tc.check(t) })
 		})
 	}
+}
+
+// check repeats the order in a new cluster. It decides nothing if the master, which works for a limited time on each
+// request, leaves a part for the next one.
+func (tc trashOrder) check(t *testing.T) (decided bool) {
+	cl := newCluster(t, 1, false)
+	o := orders{cl.connect(nil), t, cl}
+	_, err := o.SetAttr(bg, inode.Root, wire.SetAttr{Valid: inode.SetTrash, Trash: 3600})
+	noError(t, err)
+	for i := range tc.versions {
+		if ino := o.make(inode.Root, "gone", tc.kind, 0o700); tc.kind == inode.Dir {
+			o.make(ino, "inner", inode.FIFO, 0o600)
+			noError(t, o.Remove(bg, ino, "inner", false))
+		}
+		if tc.renamed && i == tc.versions-1 {
+			noError(t, o.Rename(bg, inode.Root, "gone", inode.Root, "other", 0))
+		} else {
+			noError(t, o.Remove(bg, inode.Root, "gone", tc.kind == inode.Dir), o.early.drain(bg))
+		}
+	}
+	args := wire.TrashWorkArgs{Ino: uint64(inode.Root), Paths: []string{"gone"}}
+	if tc.what == wire.AskTrashRestoreSome || tc.what == wire.AskTrashPurgeSome {
+		args.Only = &wire.TrashChoice{Every: true}
+	}
+	replies := repeat[wire.TrashWorkReply](o, tc.what, args, nil)
+	if replies[0].More || replies[1].More || replies[2].More {
+		t.Logf("the order has taken several parts: %+v", replies)
+		return false
+	}
+	if r := replies[2]; r.Done != 1 || len(r.Items) > 0 && r.Items[0].Error != "" {
+		t.Errorf("the answers are %+v", replies)
+	}
+	var list wire.TrashListReply
+	text, err := o.Ask(bg, inode.Root, wire.AskTrashList, fmt.Appendf(nil, `{"ino":%d}`, inode.Root))
+	noError(t, err, json.Unmarshal(text, &list))
+	if len(list.Entries) != tc.left {
+		t.Errorf("the trash has %s, want %d entries", text, tc.left)
+	}
+	return true
 }
 
 func TestChunksAreAppendedOnce(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -29,27 +28,48 @@ func makeExclusive(c *Client, name string) error {
 	return f.Close()
 }
 
-// Mounts fill one directory until each has made names in a turn without a request. Each also tries the name that
-// another has made last, which no filter may deny. Whether there are turns depends on the speed of the machine.
+// The master grants turns only while they raise the rate of changes, and pauses them ever longer in a directory where
+// they have not. So each attempt has a new directory.
 func TestMountsTakeTurnsInADirectory(t *testing.T) {
-	const mounts, unasked = 3, 10
 	cluster := startCluster(t, 2, false)
-	var clients []*Client
-	for range mounts {
-		clients = append(clients, cluster.connect(nil))
+	maker, attempts := cluster.connect(nil), 0
+	var unasked [3]atomic.Int64
+	eventually(t, "each mount has made names in a turn without a request", func() bool {
+		attempts++
+		name := fmt.Sprint(attempts)
+		mkdir(t, maker, maker.Root(), name)
+		noError(t, maker.early.drain(bg))
+		var clients []*Client
+		for range len(unasked) {
+			clients = append(clients, cluster.connect(func(cfg *Config) { cfg.Path = "/" + name }))
+		}
+		return fillInTurns(t, clients, unasked[:]) || t.Failed()
+	})
+}
+
+// fillInTurns has mounts fill their root for some seconds, or until each has made enough names in a turn without a
+// request, which it adds to unasked. Each also tries the name that another has made last, which no filter may deny.
+func fillInTurns(t *testing.T, clients []*Client, unasked []atomic.Int64) (enough bool) {
+	served := func() bool {
+		for rank := range unasked {
+			if unasked[rank].Load() < 10 {
+				return false
+			}
+		}
+		return true
 	}
 	var all sync.WaitGroup
-	var made, served atomic.Int64
-	var last [mounts]atomic.Pointer[string]
-	end := time.Now().Add(10 * time.Second)
+	var made atomic.Int64
+	last := make([]atomic.Pointer[string], len(clients))
+	end := time.Now().Add(3 * time.Second)
 	for rank, c := range clients {
 		all.Go(func() {
 			root := c.begin(c.Root())
 			defer root.unpin()
-			for i, local := 0, 0; served.Load() < mounts && !t.Failed() && time.Now().Before(end); i++ {
+			for i := 0; !served() && !t.Failed() && time.Now().Before(end); i++ {
 				name, misses, early := fmt.Sprint(rank, ".", i), c.met.entryMiss.Get(), c.met.early.Get()
 				if err := makeExclusive(c, name); err != nil {
-					t.Errorf("mount %d has made %d names, %d without a request: %v", rank, i, local, err)
+					t.Errorf("mount %d has made %d names, %d without a request: %v", rank, i, unasked[rank].Load(), err)
 				}
 				made.Add(1)
 				last[rank].Store(&name)
@@ -59,10 +79,8 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 				if !filtered || misses != c.met.entryMiss.Get() || early == c.met.early.Get() {
 					continue
 				}
-				if local++; local == unasked {
-					served.Add(1)
-				}
-				if theirs := last[(rank+1)%mounts].Load(); theirs != nil && !errors.Is(makeExclusive(c, *theirs), status.Exists) {
+				unasked[rank].Add(1)
+				if theirs := last[(rank+1)%len(last)].Load(); theirs != nil && !errors.Is(makeExclusive(c, *theirs), status.Exists) {
 					t.Errorf("mount %d does not see %s", rank, *theirs)
 				}
 			}
@@ -75,9 +93,7 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 			t.Errorf("%d names, size %d; %d were made, and %d refused later", names, size, made.Load(), c.met.spoilt.Get())
 		}
 	}
-	if served.Load() < mounts && latency.Enforced() {
-		t.Errorf("only %d mounts have made names without a request", served.Load())
-	}
+	return served()
 }
 
 func TestFilterEndsWithAnotherMountsChange(t *testing.T) {
@@ -99,7 +115,8 @@ func TestFilterEndsWithAnotherMountsChange(t *testing.T) {
 // A refused async operation voids the cached names while others are still queued. The master knows nothing of those, so
 // neither its filter nor its series may stand for them.
 func TestNoNamesAheadBesideForgottenChanges(t *testing.T) {
-	c, _ := startCluster(t, 1, false).connectTwo()
+	t.Parallel()
+	c, _ := newLeased(t, 1, false, nil, time.Hour).connectTwo()
 	root := c.begin(c.Root())
 	defer root.unpin()
 	if _, err := c.Lookup(bg, c.Root(), "other"); !errors.Is(err, status.NotFound) {
@@ -119,7 +136,10 @@ func TestNoNamesAheadBesideForgottenChanges(t *testing.T) {
 		backed := root.can(inode.D)
 		root.begun(-queued)
 		root.mu.Unlock()
-		if want := queued == 0; backed && (learned != want || denied != want) {
+		if !backed {
+			t.Fatal("the mount may not cache the names")
+		}
+		if want := queued == 0; learned != want || denied != want {
 			t.Errorf("%d queued: the series is taken: %v, the filter: %v", queued, learned, denied)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/chunkd"
+	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -227,9 +228,10 @@ func TestStreamLeavesASlowChunkserver(t *testing.T) {
 	for i := range times {
 		write(t, f, p, int64(i*len(p)))
 	}
-	slow.rate.Store(150 << 10)
+	// A timed probe is given up at this rate. One that ends would clear the server whenever its peers answer late, too.
+	slow.rate.Store(100 << 10)
 	defer slow.rate.Store(0)
-	ctx, cancel := context.WithTimeout(bg, time.Minute)
+	ctx, cancel := context.WithTimeout(bg, latency.Bound(time.Minute))
 	defer cancel()
 	if err := f.Sync(ctx, false); err != nil {
 		t.Fatal(err)

@@ -226,7 +226,8 @@ func TestShortWriterAndReader(t *testing.T) {
 	})
 	rng := rand.New(rand.NewPCG(5, 5))
 	round := 0
-	for end := time.Now().Add(latency.Bound(10 * time.Second)); (round < 300 || shortReads(b) == 0) && time.Now().Before(end) && !t.Failed(); round++ {
+	end := time.Now().Add(latency.Bound(10 * time.Second))
+	for ; (round < 300 || shortReads(b) == 0 && time.Now().Before(end)) && !t.Failed(); round++ {
 		i := rng.IntN(blocks)
 		mu.Lock()
 		least := done[i]
@@ -379,6 +380,17 @@ func TestShortDamageIsReported(t *testing.T) {
 // where they were, a reader of their disks never gets those.
 func TestShortCleaner(t *testing.T) {
 	t.Parallel()
+	for range 5 {
+		if readBesideCleaners(t) {
+			return
+		}
+	}
+	t.Error("no read has met bytes that were moved")
+}
+
+// readBesideCleaners reports whether a read has met moved bytes. The cleaners may move all of them at a time when the
+// reader knows no places.
+func readBesideCleaners(t *testing.T) bool {
 	cl := newTuned(t, 2, false, func(cfg *chunkd.Config) {
 		cfg.SegmentSize, cfg.ContainerSegments, cfg.Limit = 1<<20, 8, 64<<20
 	})
@@ -424,6 +436,7 @@ func TestShortCleaner(t *testing.T) {
 	if b.count("corrupt_reads") != 0 {
 		t.Error("a chunkserver sent bytes that are not right")
 	}
+	return moved() > 0
 }
 
 // readFrom reads m bytes of a file's first chunk from one chunkserver.
