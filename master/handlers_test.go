@@ -22,7 +22,6 @@ import (
 )
 
 func TestLocksAcrossMounts(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease, cfg.SessionKeep = 300*time.Millisecond, 500*time.Millisecond

@@ -60,7 +60,6 @@ func TestLookingRevokesFromAnOldWriter(t *testing.T) {
 
 // Others see what a writer without network has synced, and it comes back to its capability and its lease.
 func TestLookingLeavesASilentWriterItsLeases(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := shortLease(t)
 	cfg.SessionKeep = time.Hour

@@ -39,7 +39,6 @@ func (mt *mount) wantSize(what string, ino inode.Ino, size uint64, mtime int64) 
 // TestSyncedSizeOfADeadWriter: what a mount has told the chunkservers alone comes into the
 // changelog when it is gone, and nobody sees the file without. The bytes behind the end that the changelog knew count.
 func TestSyncedSizeOfADeadWriter(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	for name, ask := range map[string]func(b *mount, ino inode.Ino) inode.Attr{
 		"getattr": func(b *mount, ino inode.Ino) inode.Attr { return b.getattr(ino).Attr },
@@ -82,7 +81,6 @@ func TestSyncedSizeOfADeadWriter(t *testing.T) {
 // TestSyncedSizeKeepsAllChunks: the note is beside the last chunk, and the one before must not go for lying
 // behind the end that the changelog knew.
 func TestSyncedSizeKeepsAllChunks(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -106,7 +104,6 @@ func TestSyncedSizeKeepsAllChunks(t *testing.T) {
 
 // TestSyncedSizeOfADeadCluster: mount and master are gone at once, and one of two copies does not come back.
 func TestSyncedSizeOfADeadCluster(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := shortLease(t)
 	cfg.SessionKeep = time.Minute // b may be late
@@ -132,7 +129,6 @@ func TestSyncedSizeOfADeadCluster(t *testing.T) {
 // TestNotesOnTheOnlyCopyLeft: the other copy was dropped before mount and master died, and only its chunkserver
 // comes back at first.
 func TestNotesOnTheOnlyCopyLeft(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := shortLease(t)
 	cfg.SessionKeep, cfg.ServerWait = time.Minute, time.Minute // the machine may be slow
@@ -163,7 +159,6 @@ func TestNotesOnTheOnlyCopyLeft(t *testing.T) {
 // TestCutIsNotUndone: another mount makes a file shorter, and its time older, than a dead writer has synced it. If the
 // master died before the writer's lease has ended, the next one would take the notes for true again.
 func TestCutIsNotUndone(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := shortLease(t)
 	cfg.ServerWait = 500 * time.Millisecond
@@ -201,7 +196,6 @@ func TestCutIsNotUndone(t *testing.T) {
 // TestNotesOfFewerCopies: a file has one copy, which is away after mount and master have died. That more copies are
 // wanted now does not mean that what was synced is on another one, too.
 func TestNotesOfFewerCopies(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := shortLease(t)
 	cfg.ServerWait = 500 * time.Millisecond
@@ -237,7 +231,6 @@ func TestNotesOfFewerCopies(t *testing.T) {
 
 // TestNotesOfEarlierLeasesCountForNothing: the file was cut since, or its time set back.
 func TestNotesOfEarlierLeasesCountForNothing(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -270,7 +263,6 @@ func TestNotesOfALivingWriter(t *testing.T) {
 
 // TestNewestNoteCounts: the copies differ, since the writer died in the middle of an fsync.
 func TestNewestNoteCounts(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -288,7 +280,6 @@ func TestNewestNoteCounts(t *testing.T) {
 // TestCommitBehindANote: what the changelog has got later is not undone, also where it was
 // on its way when the writer died.
 func TestCommitBehindANote(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -301,7 +292,6 @@ func TestCommitBehindANote(t *testing.T) {
 
 // TestNoteOutlivesAFailedCopy: the version is raised under the lease.
 func TestNoteOutlivesAFailedCopy(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -316,7 +306,6 @@ func TestNoteOutlivesAFailedCopy(t *testing.T) {
 // TestNotesWhenVersionsAreLeftOut: the first order to raise the copies fails, so that they get a version that is not the
 // next one. A note of the lease goes along, one of an earlier lease does not.
 func TestNotesWhenVersionsAreLeftOut(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	for name, size := range map[string]uint64{"of this lease": 6, "of an earlier one": 2} {
 		t.Run(name, func(t *testing.T) {
@@ -349,7 +338,6 @@ func TestNotesWhenVersionsAreLeftOut(t *testing.T) {
 
 // TestNotesAmongOlderServers: one that knows no notes has a copy; nobody can have written any.
 func TestNotesAmongOlderServers(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	servers[0].old = true
@@ -367,7 +355,6 @@ func TestNotesAmongOlderServers(t *testing.T) {
 // TestNotesThatCannotBeHad: a file whose last copies are away is shown as it was known after a while, is not
 // changed, and is corrected when they are back; who has cached it is told.
 func TestNotesThatCannotBeHad(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := shortLease(t)
 	cfg.ServerWait = 500 * time.Millisecond
@@ -401,7 +388,6 @@ func TestNotesThatCannotBeHad(t *testing.T) {
 
 // TestEmptyingWhatCannotBeHad: what a dead writer has synced does not matter for a file that is emptied.
 func TestEmptyingWhatCannotBeHad(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := shortLease(t)
 	cfg.ServerWait = 500 * time.Millisecond
@@ -427,7 +413,6 @@ func TestEmptyingWhatCannotBeHad(t *testing.T) {
 // TestEmptyingThatDoesNotHappen: a mount dies while what it wants to empty waits for the copies that a dead writer
 // has left. What that one has synced still counts.
 func TestEmptyingThatDoesNotHappen(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b, c := newMount(t, m), newMount(t, m), newMount(t, m).keepAlive()

@@ -69,7 +69,6 @@ func TestTmpfile(t *testing.T) {
 }
 
 func TestSessionDeathFreesItsOrphans(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease, cfg.SessionKeep = 200*time.Millisecond, 400*time.Millisecond
@@ -91,7 +90,6 @@ func TestSessionDeathFreesItsOrphans(t *testing.T) {
 }
 
 func TestOrphanOfALostMountIsKeptForIt(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease, cfg.SessionKeep = 300*time.Millisecond, 20*time.Second

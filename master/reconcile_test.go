@@ -17,7 +17,6 @@ func shortLease(t *testing.T) Config {
 }
 
 func TestDeadWritersChunkIsReconciled(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -45,7 +44,6 @@ func TestDeadWritersChunkIsReconciled(t *testing.T) {
 // TestNothingComesBackWithAGrowingFile: bytes that a dead mount wrote behind the end of a file
 // and did not commit are no part of it, also when somebody makes it longer at once.
 func TestNothingComesBackWithAGrowingFile(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -65,7 +63,6 @@ func TestNothingComesBackWithAGrowingFile(t *testing.T) {
 }
 
 func TestReconcileChoosesTheCopyThatHasMost(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -96,7 +93,6 @@ func TestReconcileChoosesTheCopyThatHasMost(t *testing.T) {
 }
 
 func TestEqualCopiesAreBothKept(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -119,7 +115,6 @@ func TestEqualCopiesAreBothKept(t *testing.T) {
 // TestLookupNamesNoCopiesThatMayDiffer: the answer to a Lookup brings the place of the first chunk, but not while it is
 // open which of a dead writer's copies count. Who read there could get bytes that are gone a moment later, or miss synced ones.
 func TestLookupNamesNoCopiesThatMayDiffer(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -143,7 +138,6 @@ func TestLookupNamesNoCopiesThatMayDiffer(t *testing.T) {
 }
 
 func TestReconcileWaitsForTheServersOfTheLease(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -192,7 +186,6 @@ func TestWithdrawnWriterThatKeepsALease(t *testing.T) {
 // TestLostTailFirst: what a dead writer has put behind the end of a file is not part of it. Nobody gets W, and could make
 // the file longer, before it is cut off.
 func TestLostTailFirst(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()

@@ -146,7 +146,6 @@ func TestToolsWaitForMounts(t *testing.T) {
 }
 
 func TestGraceEndsWithTheLease(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	dir := t.TempDir()
 	cfg := testConfig(t, dir)

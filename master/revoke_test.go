@@ -165,7 +165,6 @@ func TestAcquireIsAnsweredWhenItsMountIsAsked(t *testing.T) {
 }
 
 func TestExpiredSessionBlocksNobodyForLong(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease = 300 * time.Millisecond

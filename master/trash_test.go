@@ -147,7 +147,6 @@ func TestLongestTrashTime(t *testing.T) {
 
 // TestMoveOutOfTrashNeedsQuota: all owners in a directory need room, however large it is, but not for what stays.
 func TestMoveOutOfTrashNeedsQuota(t *testing.T) {
-	t.Parallel()
 	const files = trashkeeper.StepsPerTurn + 1
 	cfg := testConfig(t, t.TempDir())
 	cfg.TrashTime = time.Hour
