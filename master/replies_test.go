@@ -33,7 +33,8 @@ func TestNothingOvertakesQueuedReplies(t *testing.T) {
 			defer conn.Close()
 			mt := &mount{t: t, conn: conn}
 			mt.must(&wire.SessionOpen{Host: "host", Mount: "/mnt"}, &mt.session)
-			onLoop(m, func(l *loop) { l.grace.missing = []*session{{state: sessionAttached}} }) // holds the requests back
+			// This holds the requests back. Without exact summaries no tick asks what the made-up session may hold.
+			onLoop(m, func(l *loop) { l.grace.missing, l.grace.exact = []*session{{state: sessionAttached}}, false })
 			conn.Start(&wire.GetAttr{Ino: inode.Root}, nil, func(r *link.Reply) { r.Free(); heard <- "grant" })
 			if follow == nil {
 				conn.Start(&wire.ListXattr{Ino: inode.Root}, nil, func(r *link.Reply) { r.Free(); heard <- "other" })
