@@ -30,7 +30,6 @@ func equalCopies(t *testing.T, a, b *fakeChunkd) (n int) {
 // TestSnapshotOfDeadWriter: a mount has died while it wrote, and its copies differ. The snapshot waits until they are
 // equal, and so are the clones.
 func TestSnapshotOfDeadWriter(t *testing.T) {
-	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()

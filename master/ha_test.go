@@ -194,6 +194,7 @@ func TestTakeover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	b.keepAlive()
 	if b.session.Epoch <= epoch {
 		t.Fatalf("epoch %d after %d", b.session.Epoch, epoch)
 	}
