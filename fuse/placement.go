@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"sync"
-	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -27,6 +26,7 @@ type placement struct {
 	asks    int        // so many more writes are looked at
 	hidden  bool       // /proc has not shown a write of this epoch
 	flagged bool
+	submits bool // it has had the flags in io_submit(2), where they cannot always be read
 }
 
 // asksPerEpoch is how many writes without O_APPEND are looked at after another mount has had the file.
@@ -55,15 +55,6 @@ func (p *placement) doubts(h *handle, off int64, appends bool) bool {
 	return shared || off != size && (!appends || off != size-p.lag)
 }
 
-// flagsPatience is how long a write waits to read its flags from the caller's memory, if nothing else tells its place.
-const flagsPatience = time.Minute
-
-// follows reports whether a WRITE continues the last one of this epoch at the end of the file. mu is held.
-func (p *placement) follows(h *handle, off int64) bool {
-	size, shared := h.file.KnownSize()
-	return !shared && p.top > 0 && off == size-p.lag
-}
-
 // appends reports whether a WRITE appends. That holds within the client's epoch, or in any if that is 0. It fails
 // rather than guess for a handle that is known to use the flags.
 func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appends bool, epoch uint32, _ error) {
@@ -79,25 +70,18 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 	if !p.doubts(h, int64(in.Offset), appends) {
 		return appends, epoch, nil
 	}
-	patience, follows := flagsPatience, p.follows(h, int64(in.Offset))
-	if follows { // other mounts may be waiting for the end of an append
-		patience = 0
-	}
-	writes, locked := proc.WritesOf(in.Pid, patience)
+	writes, locked := proc.WritesOf(in.Pid)
 	if p.asks = max(p.asks-1, 0); len(writes) == 0 && !locked {
 		p.asks, p.hidden = 0, true
 	}
 	for _, w := range writes {
 		// The thread of an asynchronous write may have gone on to another call.
 		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(h.Ino), data[0])) {
-			p.flagged = true
+			p.flagged, p.submits = true, p.submits || w.Submitted
 			return !appends, 0, nil
 		}
 	}
-	switch {
-	case locked && follows:
-		return appends || p.lag != 0, epoch, nil
-	case locked && p.flagged:
+	if locked && p.submits { // no wait would help: the holder of the lock may be waiting for this request
 		return false, 0, status.Interrupted
 	}
 	return appends, 0, nil

@@ -64,7 +64,8 @@ func sleepingCall(thread uint32) string {
 
 // Write is one write that a thread has asked for.
 type Write struct {
-	Flags uint32 // of pwritev2(2)
+	Flags     uint32 // of pwritev2(2)
+	Submitted bool   // by io_submit(2)
 
 	thread, fd uint32
 	at, count  uint64 // of its buffer, or of its vector
@@ -75,8 +76,8 @@ type Write struct {
 const vectorMost = 1024
 
 // WritesOf lists the writes of the system call in which a thread sleeps. Those of io_uring cannot be seen.
-// locked: the list is incomplete, since the thread's memory has stayed locked for longer than patience.
-func WritesOf(thread uint32, patience time.Duration) (writes []Write, locked bool) {
+// locked: the list is incomplete, since the thread's memory cannot be read just now.
+func WritesOf(thread uint32) (writes []Write, locked bool) {
 	nr, args, ok := ParseCall(sleepingCall(thread))
 	if !ok {
 		return nil, false
@@ -89,7 +90,7 @@ func WritesOf(thread uint32, patience time.Duration) (writes []Write, locked boo
 	case unix.SYS_PWRITEV2:
 		w.vectored, w.Flags = true, uint32(args[5])
 	case unix.SYS_IO_SUBMIT:
-		return submitted(thread, args[2], min(args[1], vectorMost), patience)
+		return submitted(thread, args[2], min(args[1], vectorMost))
 	case unix.SYS_SENDFILE, unix.SYS_SPLICE, unix.SYS_COPY_FILE_RANGE:
 		w = Write{} // they have no flags
 	default:
@@ -99,19 +100,19 @@ func WritesOf(thread uint32, patience time.Duration) (writes []Write, locked boo
 }
 
 // submitted reads the writes among so many pointers to a struct iocb.
-func submitted(thread uint32, at, count uint64, patience time.Duration) (writes []Write, locked bool) {
+func submitted(thread uint32, at, count uint64) (writes []Write, locked bool) {
 	const iocbSize, pwrite, pwritev = 64, 1, 8
 	order := binary.NativeEndian
-	pointers, locked := memoryOf(thread, patience, span(at, 8*count))
+	pointers, locked := memoryOf(thread, span(at, 8*count))
 	for p := range slices.Chunk(pointers, 8) {
 		var b []byte
-		if b, locked = memoryOf(thread, patience, span(order.Uint64(p), iocbSize)); b == nil {
+		if b, locked = memoryOf(thread, span(order.Uint64(p), iocbSize)); b == nil {
 			break
 		}
 		if op := order.Uint16(b[16:]); op == pwrite || op == pwritev {
 			writes = append(writes, Write{
 				Flags: uint32(order.Uint64(b[8:]) >> 32), thread: thread, fd: order.Uint32(b[20:]),
-				at: order.Uint64(b[24:]), count: order.Uint64(b[32:]), vectored: op == pwritev,
+				at: order.Uint64(b[24:]), count: order.Uint64(b[32:]), vectored: op == pwritev, Submitted: true,
 			})
 		}
 	}
@@ -129,12 +130,12 @@ func lengthOf(spans []unix.RemoteIovec) (n uint64) {
 	return n
 }
 
-// memoryPatience is how long memoryOf waits at least for the lock of a process's mappings. Another of its threads may hold
-// that while it waits for the request in work.
+// memoryPatience is how long memoryOf waits for the lock of a process's mappings. Another of its threads may hold that
+// while it waits for the request in work.
 const memoryPatience = 200 * time.Millisecond
 
 // memoryOf reads the memory of a thread: all that is asked for, or nothing.
-func memoryOf(thread uint32, patience time.Duration, spans ...unix.RemoteIovec) (_ []byte, locked bool) {
+func memoryOf(thread uint32, spans ...unix.RemoteIovec) (_ []byte, locked bool) {
 	var memory []byte
 	reader, done := make(chan uint32, 1), make(chan struct{})
 	go func() {
@@ -144,7 +145,7 @@ func memoryOf(thread uint32, patience time.Duration, spans ...unix.RemoteIovec) 
 		memory = readMemory(thread, spans)
 		close(done)
 	}()
-	for own := <-reader; !timeout.Within(max(patience, memoryPatience), done); {
+	for own := <-reader; !timeout.Within(memoryPatience, done); {
 		if !Runnable(own) && !timeout.Within(memoryPatience/4, done) {
 			return nil, true
 		}
@@ -169,7 +170,7 @@ func (w Write) buffers() (spans []unix.RemoteIovec) {
 	if !w.vectored {
 		return []unix.RemoteIovec{span(w.at, w.count)}
 	}
-	vector, _ := memoryOf(w.thread, 0, span(w.at, 16*min(w.count, vectorMost)))
+	vector, _ := memoryOf(w.thread, span(w.at, 16*min(w.count, vectorMost)))
 	for v := range slices.Chunk(vector, 16) {
 		spans = append(spans, span(binary.NativeEndian.Uint64(v), binary.NativeEndian.Uint64(v[8:])))
 	}
@@ -198,6 +199,6 @@ func (w Write) Has(ino uint64, part []byte) bool {
 	if lengthOf(spans) > comparedMost {
 		return true
 	}
-	memory, _ := memoryOf(w.thread, 0, spans...)
+	memory, _ := memoryOf(w.thread, spans...)
 	return memory == nil || bytes.Contains(memory, part)
 }
