@@ -59,12 +59,12 @@ quick:
 	$(GOTEST) -vet=off $(QUICK)
 
 # Runs those of PARTS that have not passed on this commit, and then repeats PARTS until MINUTES have gone by since the
-# start. It stops at the first failure. PARTS=all adds the longer targets, of which the last five need MooseFS, qemu or
-# Kubernetes. The machine must be idle.
+# start. It stops at the first failure. PARTS=all adds the longer targets. Those from stripes on need further programs,
+# which their comments name. The machine must be idle.
 SOAK    := tests torment mutate site
-LONGER  := sim test-ha isize linear restarts fairness stripes torment-ec torment-filled torture scale migration aged \
-           scale-placement drains test-balance rekey snap-readers two-sites twins limits fuzz test-race test-csi \
-           test-vm test-exports test-import test-kubernetes test-kubelet
+LONGER  := sim test-ha isize linear restarts fairness torment-ec torment-filled torture scale migration aged \
+           scale-placement drains test-balance rekey twins limits fuzz test-race test-csi upgrades \
+           stripes snap-readers two-sites test-autofs test-vm test-exports test-import test-kubernetes test-kubelet
 PARTS   ?= $(SOAK)
 MINUTES ?= 0
 soak:
@@ -272,7 +272,7 @@ snap-readers: needs
 	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/system
 
 # Mirrors git, PostgreSQL under pgbench and a disk image over 50 ms, switches the first site off, and follows the manual
-# to the second site and back.
+# to the second site and back. PostgreSQL must be installed.
 .PHONY: two-sites
 two-sites: needs
 	$(FULL) VARVE_TWO_SITES=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestTwoSites' ./test/system
