@@ -58,6 +58,7 @@ func Remount(dir, words string) error {
 // CheckRemount fails if words would change one of the options o of the mount on dir that Remount does not see, because
 // only the mount's process has them.
 func (o Options) CheckRemount(dir, words string) error {
+	(*options.Options)(&o).ApplyIgnored() // as a reloaded worker does
 	next := options.Options(o)
 	if err := next.Apply(words); err != nil {
 		return err

@@ -59,7 +59,7 @@ func (s *Server) Suspend(ctx context.Context) error {
 		}
 		switch err := s.trySuspend(ctx, limit); {
 		case err == errOwnCall:
-			timeout.Within(ownCallPause, ctx.Done())
+			s.serveBlockers(ctx, ownCallPause)
 		case err != errBusy:
 			return err
 		case s.serveBlockers(ctx, limit/2):

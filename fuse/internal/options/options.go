@@ -94,7 +94,7 @@ func Parse(words string) (Options, error) {
 	return o, err
 }
 
-// Apply reads more comma-separated words; later ones win.
+// Apply reads more comma-separated words; later ones win, but see setFsyncMinTime.
 func (o *Options) Apply(words string) error {
 	for _, word := range splitWords(words) {
 		if err := o.applyOne(word); err != nil {
