@@ -53,6 +53,7 @@ type Question struct {
 	Asker *gofuse.InHeader
 
 	kind    isize.Kind
+	forRead bool   // or for lseek(2), which holds the inode's lock
 	o       *Inode // nil: it is not open
 	notices uint64
 	size    isize.Request

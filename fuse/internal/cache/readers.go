@@ -42,6 +42,7 @@ func (t *threads) reads(thread uint32) {
 
 // ForRead notes that the asker is about to read.
 func (q *Question) ForRead() {
+	q.forRead = true
 	if o := q.o; o != nil {
 		o.mu.Lock()
 		defer o.mu.Unlock()

@@ -219,7 +219,9 @@ func (n *Invalidator) Refresh(ctx context.Context, ino inode.Ino, asker *gofuse.
 // refreshFor is isize.Refresh for attributes. It gives up if the asker itself may hold the inode's lock, as for SEEK_END.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question) bool {
 	c := n.startCall(q.o, isize.SetAttr, q.Asker)
-	unlocked := sync.OnceValue(func() bool { return q.kind == isize.Unlocked || proc.HoldsNoFileLock(q.Asker.Pid) })
+	unlocked := sync.OnceValue(func() bool {
+		return q.kind == isize.Unlocked || proc.HoldsNoFileLock(q.Asker.Pid) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
+	})
 	poll(ctx, c.done, Patience, func() bool { return c.blocked() && !q.o.sizeNow().Changing() && !unlocked() })
 	return c.over() && c.err == nil
 }

@@ -55,3 +55,10 @@ func HoldsNoFileLock(thread uint32) bool {
 	nr, _, ok := ParseCall(line)
 	return looks(line) || ok && slices.Contains(unlockedCalls, nr)
 }
+
+// RunsAsyncIO says whether a thread that waits for us submits asynchronous I/O, or is one of io_uring's own.
+func RunsAsyncIO(thread uint32) bool {
+	nr, _, ok := ParseCall(SyscallOf(thread))
+	return ok && (nr == unix.SYS_IO_SUBMIT || nr == unix.SYS_IO_URING_ENTER) ||
+		bytes.HasPrefix(readOf(thread, "comm"), []byte("iou-"))
+}
