@@ -23,10 +23,8 @@ import (
 
 func TestLocksAcrossMounts(t *testing.T) {
 	slow(t)
-	cfg := testConfig(t, t.TempDir())
-	cfg.SessionLease, cfg.SessionKeep = 300*time.Millisecond, 500*time.Millisecond
-	m := startMaster(t, cfg)
-	a, b, c := newMount(t, m).keepAlive(), newMount(t, m).keepAlive(), newMount(t, m)
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	a, b, c := newMount(t, m).keepAlive(), newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	f := a.mkfile(inode.Root, "f")
 	lock := func(typ uint8, wait bool, token uint64) *wire.Lock {
 		return &wire.Lock{Ino: f.Ino, Owner: 1, Pid: 77, Type: typ, End: 99, Wait: wait, Token: token}

@@ -66,6 +66,11 @@ func checkEveryRowForAMirror(t *testing.T, path string) {
 			}
 		case !listed(slices.Concat(mirrorsSession, mirrorsRead, mirrorsKeep), req):
 			t.Errorf("%s is open to credentials: list what a mirror gets of it", nameOf(req))
+		case req.Kind() == wire.KindEnrol:
+			if before++; puller.call(req, nil) == nil {
+				t.Error("it is enrolled without exports")
+			}
+			eventually(t, "the next tick logs the refusal as an event", func() bool { return x.index() >= before })
 		case req.Kind() != wire.KindSessionClose:
 			_ = puller.call(req, nil) // it must log nothing
 		}
