@@ -103,6 +103,7 @@ var rooms = map[string][]string{
 	"fuse/internal/transport": {"buffer", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/proc", "fuse/internal/state", "fuse/internal/timeout"},
 
 	healthChecks:               {"memory", "internal/units"},
+	optimisations:              {},
 	stripes:                    {"chunk"},
 	deltas:                     {"chunk", "inode", "status", "codec"},
 	"internal/mirror":          {"chunk", "inode", "status", "codec", "wire", "link", "buffer", "client/...", "internal/units", "internal/credential"},
@@ -198,6 +199,9 @@ const deltas = "internal/delta"
 // healthChecks is where every room reports the outcome of its background work.
 const healthChecks = "internal/checks"
 
+// optimisations names what tests can disable, in whichever room it is.
+const optimisations = "internal/optim"
+
 // exportLines is likewise what all layers above its own speak of.
 const exportLines = "internal/exports"
 
@@ -260,7 +264,7 @@ func room(pkg string) (string, bool) {
 
 func allowed(from, to string) bool {
 	home, _ := room(from)
-	list := append(slices.Clone(rooms[home]), home+"/...", deltas+"/...")
+	list := append(slices.Clone(rooms[home]), home+"/...", deltas+"/...", optimisations)
 	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == keysAndRules || to == exportLines || to == stripes || to == healthChecks {
 		return true
 	}

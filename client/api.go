@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/client/limits"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 )
 
 // Config says which cluster to join and how much memory to use for it.
@@ -76,6 +77,8 @@ type Config struct {
 	Inodes      int           // inodes whose attributes are kept; 0: as Machine has it, 262144 or more
 	MaxDirty    time.Duration // age at which unwritten data is sent; default 1 s
 	Timeout     time.Duration // of one call; 0 waits for ever
+
+	disabled optim.Set // for tests; the environment adds to it
 }
 
 // Machine describes what there is for a client's process.

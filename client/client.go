@@ -20,6 +20,7 @@ import (
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -126,6 +127,9 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 
 func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, error) {
 	cfg = cfg.withDefaults()
+	if err := cfg.disabled.AddEnv(); err != nil {
+		return nil, err
+	}
 	id, err := openIdentity(ctx, &cfg, state)
 	if err != nil {
 		return nil, err
@@ -148,7 +152,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		id.c = c
 	}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.proto = fileproto.Mount{Host: host{c}, Life: c.ctx, Log: c.log, Patience: c.patience()}
+	c.proto = fileproto.Mount{Host: host{c}, Life: c.ctx, Log: c.log, Patience: c.patience(), Disabled: cfg.disabled}
 	c.readOnly.Store(cfg.ReadOnly)
 	c.policy.init(c)
 	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)
@@ -170,6 +174,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		Void:     func(f reader.File, index uint32, token []byte) { f.(readFile).renew(index, token) },
 		Session:  func() uint64 { return c.ses.ID() },
 		NoShort:  cfg.NoShort || id != nil, // chunkservers lend their files to key holders only
+		NoAhead:  cfg.disabled.Has(optim.ReadAhead),
 	})
 	c.reader.Limit(readerLimits(&most))
 	c.throttle.machine = most
@@ -190,6 +195,12 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	}
 	c.openMarks()
 	c.gauges(cfg.Metrics)
+	c.startWorkers()
+	return c, nil
+}
+
+// startWorkers starts the goroutines that run until the client is closed.
+func (c *Client) startWorkers() {
 	c.spawn(c.background)
 	c.spawn(func() { watchKeys(c.ctx, c) })
 	c.watchServers()
@@ -200,7 +211,6 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	c.spawn(c.early.syncDeferred)
 	c.spawn(c.early.giveBackIdle)
 	c.spawn(c.giveBackCached)
-	return c, nil
 }
 
 func (cfg Config) withDefaults() Config {

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -93,7 +94,7 @@ func (e *early) close(clean bool) {
 
 // ready says whether another change can be made early.
 func (e *early) ready() bool {
-	if _, changing := e.c.policy.rule(); changing {
+	if _, changing := e.c.policy.rule(); changing || e.c.cfg.disabled.Has(optim.Async) {
 		return false
 	}
 	e.mu.Lock()
@@ -284,7 +285,7 @@ func (e *early) lost() {
 func (e *early) wanted() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.file != nil
+	return e.file != nil && !e.c.cfg.disabled.Has(optim.Async)
 }
 
 // note writes a change that goes with a Commit into the intent log.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 )
 
 // Other mounts see the link count of a file under its other names, so a name of it is removed early only under W on the
@@ -78,7 +79,7 @@ func (c *Client) claimLinked(ctx context.Context, p *node, name string) {
 	if !useful || !c.early.ready() || !n.namedElsewhereThan(p, name) {
 		return
 	}
-	if c.links.left() {
+	if c.links.left() && !c.cfg.disabled.Has(optim.LinkClaims) {
 		c.claimBeside(p, n.ino)
 	}
 	n.claimW(ctx)

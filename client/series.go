@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/internal/series"
 	"github.com/varvefs/varve/wire"
 )
@@ -43,7 +44,7 @@ type entryWindow struct {
 // reports whether the name is part of a series. mu is held.
 func (n *node) found(name string, asked bool) bool {
 	s := &n.dir.numbered
-	if name == s.name {
+	if name == s.name || n.c.cfg.disabled.Has(optim.Series) {
 		return false
 	}
 	suffix, follows := series.Follows(s.name, name)

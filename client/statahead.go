@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/optim"
 )
 
 // A program that walks through files by their names, without a listing, would ask the master for each. So lookups that
@@ -32,7 +33,7 @@ type walk struct {
 func (n *node) missed(name string, found bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if found && n.found(name, true) {
+	if found && n.found(name, true) || n.c.cfg.disabled.Has(optim.StatAhead) {
 		return
 	}
 	c, d, now := n.c, n.dir, n.c.now()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/internal/stripe"
 )
 
@@ -50,6 +51,7 @@ type Config struct {
 	BalanceSettle   time.Duration // for simulations: how long rebalancing waits for reports of space; default 10 s
 	StripeDelay     time.Duration // how long a chunk rests before it is coded, or its overlay folded; default 5 min
 	StripeMin       uint32        // for tests and simulations: bytes from which a chunk is coded; default 1 MiB
+	Disabled        optim.Set     // for simulations: optimisations that are off
 
 	// TopologyFile names an mfstopology.cfg, or is empty. The leader loads it into a cluster that has never had a
 	// map of racks, and later reports a difference. ReadText reads it, and must be set with it.
@@ -118,7 +120,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Sync != "fsync" && c.Sync != "quorum" {
 		return c, fmt.Errorf("master: sync is %q, not fsync or quorum", c.Sync)
 	}
-	return c, nil
+	err := c.Disabled.AddEnv()
+	return c, err
 }
 
 // def sets *v to d when it is its type's zero.

@@ -360,6 +360,7 @@ func (l *loop) clear() {
 	l.grace, l.snapSweeper, l.mirrorGate = grace{}, newSnapSweeper(l), &mirrorGate{l: l}
 	l.locks = locks.New()
 	l.turns = turns.New(l.locks, l.wakeLocks)
+	l.caps.Disabled, l.turns.Disabled = l.cfg.Disabled, l.cfg.Disabled
 	l.confine.Reset(l.caps, l.locks)
 	l.resetParts()
 }

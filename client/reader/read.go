@@ -62,6 +62,9 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 
 // mostAhead is the largest window that a stream may have now.
 func (r *Reader) mostAhead(s *Stream) int64 {
+	if r.cfg.NoAhead {
+		return 0
+	}
 	if s.hdd.Load() {
 		return r.cache.share()
 	}

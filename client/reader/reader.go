@@ -88,6 +88,7 @@ type Config struct {
 	Metrics  *metrics.Set
 	Timeout  time.Duration       // of a read for which no chunkserver can be had; 0: it waits for ever
 	NoShort  bool                // no short-circuit reads
+	NoAhead  bool                // no read-ahead
 	Watchdog *health.Watchdog    // is told of reads that wait; may be nil
 	Go       func(f func()) bool // runs f in a goroutine of the owner; false: that is closed
 	Session  func() uint64       // of the owner, for wire.Read; may be nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -36,7 +37,7 @@ func (h *hold) length() int64 { return min(max(holdFactor*h.handOver, holdLeast)
 
 // beginHold follows the grant of r to a program that has waited for it.
 func (f *Inode) beginHold(r inode.Rights) {
-	if f.attr.Kind != inode.File {
+	if f.attr.Kind != inode.File || f.m.Disabled.Has(optim.FileSlices) {
 		return
 	}
 	if r == inode.S && !f.caps.Shared() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/internal/revoke"
 	"github.com/varvefs/varve/wire"
 )
@@ -18,6 +19,7 @@ type Mount struct {
 	Life     context.Context // over when the mount has ended
 	Log      *slog.Logger
 	Patience int64 // ns for which an fsync goes on after its routine passes
+	Disabled optim.Set
 }
 
 func (m *Mount) ended() bool { return m.Life.Err() != nil }

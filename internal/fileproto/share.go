@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -189,6 +190,9 @@ func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 		now, w, here := f.m.Host.Now(), f.data.Chunk(index), s.last == index
 		if k.asking { // the write for which it was granted comes first
 			continue
+		}
+		if f.m.Disabled.Has(optim.ChunkSlices) {
+			return
 		}
 		if here && k.used > s.rested && f.owner.Presence().Paced {
 			k.used, paced = now, paced+now-looked

@@ -31,7 +31,8 @@ type arena struct {
 	long   bool      // files are long enough to be erasure-coded
 	log    io.Writer // of reports
 
-	daemons map[string]int // how many its own cluster has of each role
+	disabler disabler
+	daemons  map[string]int // how many its own cluster has of each role
 
 	names sync.RWMutex // held for reading by steps that the death of a mount must not cut off; taken before gate
 	gate  sync.RWMutex // held for reading by each step, for writing by who takes a mount away

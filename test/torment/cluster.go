@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -39,11 +40,14 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 	case class != "":
 		a.daemons["chunkd"], c.Env = 7, []string{"VARVE_MASTER_STRIPE_DELAY=10ms"}
 	}
+	common := c.Env
+	c.Env = append(slices.Clone(common), a.disabler.env("up", 0)) // its masters inherit that
 	if err := c.Up("--limit", limit, "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
 		return err
 	}
+	c.Env = common
 	for _, name := range []string{"mount1", "mount2", "mount3"} {
-		m := &mount{dir: filepath.Join(filepath.Dir(c.Dir), name), c: c}
+		m := a.newMount(c, name)
 		if o.mountOptions != "" {
 			m.args = []string{"-o", o.mountOptions}
 		}
@@ -124,11 +128,22 @@ type mount struct {
 	*process.Process
 	dying   atomic.Bool // its process is being killed
 	crashes atomic.Int32
+
+	disabler disabler
+	starts   int
+}
+
+// newMount describes a mount of the cluster, which is not started yet.
+func (a *arena) newMount(c *testbed.Cluster, name string) *mount {
+	return &mount{dir: filepath.Join(filepath.Dir(c.Dir), name), c: c, disabler: a.disabler}
 }
 
 func (m *mount) start() error {
 	args := append([]string{"mount", "--foreground", "--config", m.c.Config(), m.dir}, m.args...)
-	p, err := m.c.Daemon(nil, filepath.Base(m.dir), args...)
+	name, cmd := filepath.Base(m.dir), exec.Command(m.c.Program, args...)
+	cmd.Env = append(os.Environ(), m.disabler.env(name, m.starts))
+	m.starts++
+	p, err := m.c.Background(nil, name, cmd)
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func ballastFile(name uint64) []byte {
 
 // fillDisks writes ballast with two copies until the disks are full to a percentage.
 func (a *arena) fillDisks(c *testbed.Cluster, percent int) error {
-	a.beside = &mount{dir: filepath.Join(filepath.Dir(c.Dir), "ballast"), c: c}
+	a.beside = a.newMount(c, "ballast")
 	if err := errors.Join(os.Mkdir(a.beside.dir, 0o755), a.beside.start()); err != nil {
 		return err
 	}

@@ -50,14 +50,14 @@ func (a *arena) loseHost(c *testbed.Cluster, name string, random *rand.Rand) err
 			files = append(files, replaced{filepath.Join(name, fmt.Sprint(i)), row, data('o'), data('n')})
 		}
 	}
-	err := onHost(c, name, func(m *mount) error {
+	err := a.onHost(c, name, func(m *mount) error {
 		defer m.Kill()
 		return a.replaceAll(m.dir, name, files)
 	})
 	if err != nil {
 		return err
 	}
-	return onHost(c, name+"-reader", func(m *mount) error {
+	return a.onHost(c, name+"-reader", func(m *mount) error {
 		for _, f := range files {
 			got, err := os.ReadFile(filepath.Join(m.dir, f.name))
 			if err != nil || !bytes.Equal(got, f.old) && !bytes.Equal(got, f.new) {
@@ -84,8 +84,8 @@ func (a *arena) replaceAll(top, dir string, files []replaced) error {
 }
 
 // onHost uses a mount with a state of its own, ends it, and removes that state.
-func onHost(c *testbed.Cluster, name string, use func(m *mount) error) error {
-	m := &mount{dir: filepath.Join(filepath.Dir(c.Dir), name), c: c}
+func (a *arena) onHost(c *testbed.Cluster, name string, use func(m *mount) error) error {
+	m := a.newMount(c, name)
 	state := m.dir + ".state"
 	m.args = []string{"--state", state, "-o", "mfssubfolder=/" + hostsDir}
 	if err := errors.Join(os.Mkdir(m.dir, 0o755), m.start()); err != nil {

@@ -32,6 +32,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/test/torment/model"
@@ -52,7 +53,7 @@ type options struct {
 	log     string
 	dirs    []string // of somebody else's mounts
 
-	rows, skip, shared, mountOptions string
+	rows, skip, shared, mountOptions, disable string
 
 	site           bool
 	every, slowest time.Duration
@@ -70,6 +71,8 @@ func main() {
 	flag.StringVar(&o.shared, "shared", shared.Workloads, "workloads of the files that all mounts use at once; empty: none")
 	flag.StringVar(&o.mountOptions, "o", "", "options of the mounts, such as direct_io")
 	flag.StringVar(&o.faults, "faults", allFaults, "what is killed or done every few seconds; leader, in place of master, has several run")
+	flag.StringVar(&o.disable, "disable", "", "optimisations that its own cluster runs without: none, all, or some of "+
+		optim.All.String()+"; empty: each process draws them")
 	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
 	flag.IntVar(&o.full, "full", 0, "fill the disks to this percentage, and lose one every few minutes; needs 9 GB")
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
@@ -108,6 +111,10 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if a.rows, err = o.selectRows(); err != nil {
 		return err
 	}
+	if _, err := optim.Parse(o.disable); err != nil {
+		return fmt.Errorf("-disable: %w", err)
+	}
+	a.disabler = disabler{o.seed, o.disable, out}
 	if o.site {
 		return a.runSite(ctx, o)
 	}

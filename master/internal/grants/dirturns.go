@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/master/caps"
 )
 
@@ -143,7 +144,7 @@ func (d *dirTurns) await(id uint64, now int64) int64 {
 // countChange precedes a session's change of a name.
 func (m *Manager) countChange(by uint64, dir inode.Ino) {
 	d, now := m.turns[dir], m.host.Nanos()
-	if d == nil && m.crowded(dir) {
+	if d == nil && m.crowded(dir) && !m.Disabled.Has(optim.DirSlices) {
 		if len(m.turns) >= maxTurned {
 			maps.DeleteFunc(m.turns, func(_ inode.Ino, d *dirTurns) bool { return now-d.since > 2*reviewTime })
 		}

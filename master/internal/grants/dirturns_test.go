@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 )
 
 // busyDir has mounts that make names in one directory, each after a lookup, on the clock of a fixture.
@@ -151,5 +152,16 @@ func TestTurnBeginsAfterTheHandOver(t *testing.T) {
 			t.Fatal("the next mount has no turn, or the last one keeps W")
 		}
 		x.Advance(x.await(last))
+	}
+}
+
+func TestTurnsCanBeDisabled(t *testing.T) {
+	for _, disabled := range []optim.Set{optim.DirSlices, optim.All &^ optim.DirSlices} {
+		x := newBusyDir(t, 2, 0)
+		x.m.Disabled = disabled
+		x.run(time.Second)
+		if waited := x.makers[0].longest; (waited > 0) == disabled.Has(optim.DirSlices) {
+			t.Errorf("disabled: %v; a mount has waited for %v", disabled, waited)
+		}
 	}
 }

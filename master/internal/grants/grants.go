@@ -26,6 +26,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/state"
 )
@@ -124,6 +125,8 @@ type Manager struct {
 	clock     uint64 // counts grants of W and requests that queue
 	tenures   map[writer]tenure
 	shared    map[inode.Ino]*chunkLocks // has each file with inode.SharedW; nil: an earlier leader has granted that
+
+	Disabled optim.Set
 }
 
 // writer is a session that holds W on an inode.

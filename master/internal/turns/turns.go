@@ -8,6 +8,7 @@ package turns
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/master/locks"
 )
 
@@ -21,6 +22,8 @@ const (
 
 // Table stands in front of a table of locks. A session has one turn at a time.
 type Table struct {
+	Disabled optim.Set
+
 	locks    *locks.Table
 	wake     func([]locks.Woken)
 	sessions map[uint64]*session
@@ -105,6 +108,9 @@ func (t *Table) Clear(r *locks.Request) {
 
 // Granted is told of a request that has waited, and has its lock now.
 func (t *Table) Granted(r *locks.Request, now int64) {
+	if t.Disabled.Has(optim.LockSlices) {
+		return
+	}
 	if s := t.sessions[r.Owner.Session]; s != nil && s.eager == r.Token && (s.turn == nil || !s.turn.unlocked) {
 		s.turn = &turn{lock: *r, began: now}
 	}

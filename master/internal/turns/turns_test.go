@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/seeds"
@@ -160,6 +161,18 @@ func randomPrograms(t *testing.T, seed uint64) {
 			if _, waiting := x.locks.Len(); x.holder == 0 && waiting > 0 {
 				t.Fatal("a free lock has waiters")
 			}
+		}
+	}
+}
+
+func TestTurnsCanBeDisabled(t *testing.T) {
+	for disabled, holder := range map[optim.Set]uint64{optim.LockSlices: 2, optim.All &^ optim.LockSlices: 0} {
+		x := newRig(t)
+		x.Disabled = disabled
+		x.contend()
+		x.ask(1, locks.Free, false)
+		if x.holder != holder {
+			t.Errorf("disabled: %v; after an unlock %d has the lock, want %d", disabled, x.holder, holder)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
@@ -107,7 +108,11 @@ func (m *mount) makeOrMove() {
 // claim asks for W on a directory, and tells whether its names can be changed at once.
 func (f *file) claim() bool {
 	const all = inode.R | inode.W | inode.D
-	if f.dir = true; !f.changeable() && !f.making && !f.caps.Revoking(all) {
+	f.dir = true
+	if f.m.proto.Disabled.Has(optim.Async) {
+		return false
+	}
+	if !f.changeable() && !f.making && !f.caps.Revoking(all) {
 		var reply wire.AttrReply
 		_ = f.m.do(&wire.Acquire{Ino: f.ino, Rights: all}, &reply, func(k *request, err error) { // or it waits
 			if err == nil {

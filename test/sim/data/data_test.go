@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/buffer"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/test/sim/seed"
 )
 
@@ -67,6 +68,27 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// TestWithoutOptimisations runs the first few seeds of each kind that disable some.
+func TestWithoutOptimisations(t *testing.T) {
+	var disabled optim.Set
+	for _, kind := range worlds {
+		for n, left := uint64(1), 4; left > 0; n++ {
+			if !varies(n) {
+				continue
+			}
+			s, err := kind.run(n, nil)
+			if err != nil {
+				t.Fatalf("%v\nreplay with: VARVE_SEED=%d go test -run 'TestSeeds/%s$'", err, n, kind.name)
+			}
+			disabled |= s.Disabled
+			left--
+		}
+	}
+	if disabled != optim.All {
+		t.Errorf("no process has disabled %v", optim.All&^disabled)
+	}
+}
+
 func (s *Stats) add(o *Stats) {
 	s.Ops, s.Reads, s.Errors, s.Doubts, s.Recalls = s.Ops+o.Ops, s.Reads+o.Reads, s.Errors+o.Errors, s.Doubts+o.Doubts, s.Recalls+o.Recalls
 	s.Batched, s.Snaps, s.SnapReads = s.Batched+o.Batched, s.Snaps+o.Snaps, s.SnapReads+o.SnapReads
@@ -90,6 +112,7 @@ func (s *Stats) add(o *Stats) {
 	for kind, n := range o.Disasters {
 		s.Disasters[kind] += n
 	}
+	s.Disabled |= o.Disabled
 	s.Virtual, s.Sum = s.Virtual+o.Virtual, s.Sum*31+o.Sum
 }
 

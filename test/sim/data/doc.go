@@ -33,6 +33,8 @@
 // In half of the runs an operator drains, removes and adds chunkservers, changes labels, racks and classes, and has the
 // master rebalance (operator.go). placed.go says what must be true of copies meanwhile, and where they must end up.
 //
+// In worlds of every kind, mounts and masters may disable optimisations (disabled.go).
+//
 // TestSeeds/credentials has worlds of a second kind (access.go). All mounts but one have credentials, which an operator
 // narrows and revokes while directories and files are moved out of their roots, often together with a failover or a new
 // connection or session. These mounts also take locks, and make async metadata operations in the real queue of

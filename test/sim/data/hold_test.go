@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/test/sim/seed"
 )
 
@@ -52,5 +53,30 @@ func TestHoldEnds(t *testing.T) {
 		if t.Log(name, time.Duration(waited)); err != nil || waited < c.least || waited > c.most {
 			t.Errorf("%s: want %v to %v; error: %v", name, time.Duration(c.least), time.Duration(c.most), err)
 		}
+	}
+}
+
+func TestHoldsCanBeDisabled(t *testing.T) {
+	s, err := playSharing(1, nil, func(w *world) {
+		w.plan.mounts, w.plan.think, w.plan.disabled = 4, 200*seed.Us, optim.FileSlices
+	})
+	if err != nil || s.Ops > 3*s.Recalls {
+		t.Errorf("%d calls for %d revocations of a file; error: %v", s.Ops, s.Recalls, err)
+	}
+	yields := func(disabled optim.Set) int {
+		return playScript(t, 2, func(w *world, files []*open, start func(int, func())) {
+			for i, f := range files {
+				f.m.proto.Disabled = disabled
+				start(i, func() {
+					for block := range uint64(300) {
+						f.mustWrite(block * 100)
+						w.Sleep(300 * seed.Us)
+					}
+				})
+			}
+		}).Shared.Yields
+	}
+	if with, without := yields(optim.All&^optim.ChunkSlices), yields(optim.ChunkSlices); without <= 10*with {
+		t.Errorf("a chunk is handed over %d times with holds, and %d times without", with, without)
 	}
 }

@@ -54,6 +54,7 @@ func (h *host) startMount(n int) *mount {
 		files: map[inode.Ino]*file{}, writes: map[string]*lane{}, reads: map[string]*lane{},
 	}
 	m.proto = fileproto.Mount{Host: mountHost{m}, Life: forever, Log: slog.New(slog.DiscardHandler), Patience: math.MaxInt64}
+	m.proto.Disabled = h.drawDisabled()
 	m.health = &health{m: m, leave: map[chunk.Server]seed.Nanos{}, faults: map[chunk.Server]wire.FaultKind{}}
 	m.cfg = writeback.Config{Memory: memory{}, Routes: m.health, Patience: math.MaxInt64, MaxDirty: int64(h.w.plan.age)}
 	m.cfg.StripeMin, m.cfg.Retention = h.w.plan.shortest, writeback.FixedRetention(256<<10)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
@@ -52,6 +54,8 @@ type world struct {
 	sharing  *sharing    // nil: no calls are bounded
 	snapper  *snapper    // nil: it has no read-only snapshots
 
+	variation *rand.Rand // see drawDisabled
+
 	pausedUntil seed.Nanos // see workInParallel
 
 	kinAsked func(*serverHost, chunk.ID) // told when the source of a copy is asked for its relatives; may be nil
@@ -89,6 +93,8 @@ type plan struct {
 	ruinous bool   // disks are damaged, set back and filled: data may be lost, and truth.go does not apply
 	room    uint64 // bytes of a chunkserver's disk; 0: plenty
 
+	disabled optim.Set // in all processes, unless the seed varies that
+
 	codingPlan
 }
 
@@ -107,6 +113,7 @@ type Stats struct {
 	Warm                                                           WarmStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
+	Disabled                                                       optim.Set // by some process
 	Virtual                                                        time.Duration
 	Sum                                                            uint64 // over all that happened
 }

@@ -1,0 +1,90 @@
+// Package optim names the optimisations that tests can disable. Without any of them Varve is slower and otherwise the
+// same, so the simulation and torment disable them at random: a fault that an optimisation hides then shows.
+//
+// A client or master takes its Set once, at its start. The package has no state.
+package optim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Set is a set of optimisations.
+type Set uint16
+
+// The optimisations. LockSlices and DirSlices are the master's, the others a mount's.
+const (
+	FileSlices  Set = 1 << iota // the minimum hold time of a file
+	ChunkSlices                 // and that of a chunk of a shared file
+	LockSlices                  // an owner takes an advisory lock again ahead of the waiters
+	DirSlices                   // mounts change a crowded directory one at a time
+	StatAhead                   // lookups that miss have the directory fetched
+	Series                      // numbered files are fetched ahead
+	LinkClaims                  // removals of hard links ask for W ahead
+	ReadAhead                   // of streams and strides
+	Async                       // metadata operations return before the master has logged them
+
+	All Set = 1<<iota - 1
+)
+
+var names = []string{
+	"file-slices", "chunk-slices", "lock-slices", "dir-slices", "statahead", "series", "link-claims", "read-ahead", "async",
+}
+
+// Variable is the environment variable that lists what a process disables, as Parse reads it.
+const Variable = "VARVE_TEST_DISABLE"
+
+// Has reports whether s has any of o.
+func (s Set) Has(o Set) bool { return s&o != 0 }
+
+func (s Set) String() string {
+	if s == 0 {
+		return "none"
+	}
+	var list []string
+	for i, name := range names {
+		if s.Has(1 << i) {
+			list = append(list, name)
+		}
+	}
+	return strings.Join(list, ",")
+}
+
+// Parse reads "none", "all", or names with commas between them.
+func Parse(text string) (s Set, err error) {
+	switch text {
+	case "", "none":
+		return 0, nil
+	case "all":
+		return All, nil
+	}
+	for name := range strings.SplitSeq(text, ",") {
+		i := slices.Index(names, name)
+		if i < 0 {
+			return 0, fmt.Errorf("%q is no optimisation: want none, all, or some of %v", name, All)
+		}
+		s |= 1 << i
+	}
+	return s, nil
+}
+
+// AddEnv adds those that Variable lists.
+func (s *Set) AddEnv() error {
+	listed, err := Parse(os.Getenv(Variable))
+	if err != nil {
+		return fmt.Errorf("environment variable %s: %w", Variable, err)
+	}
+	*s |= listed
+	return nil
+}
+
+// Draw returns the empty Set half of the time, since that is what users run, and otherwise any.
+func Draw(r *rand.Rand) Set {
+	if r.IntN(2) == 0 {
+		return 0
+	}
+	return Set(r.Uint32()) & All
+}
