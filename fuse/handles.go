@@ -28,8 +28,6 @@ type handle struct {
 	connected <-chan struct{} // an inherited handle has no file before that
 	opened    time.Time       // with fsync_on_close; zero for an inherited one
 
-	split atomic.Pointer[time.Time] // of its last append, if that may be half of one
-
 	placement placement
 }
 

@@ -71,7 +71,7 @@ func Resume(cfg Config, devices []int) (*Server, error) {
 	read := store.Requests.Inherit()
 	changed := changedBy(read)
 	var unanswered []*state.Request
-	s.conn, unanswered, err = transport.Resume(devices, read, s.connConfig(cfg, agreed), s.resumed)
+	s.conn, unanswered, err = transport.Resume(devices, read, left.Writes, s.connConfig(cfg, agreed), s.resumed)
 	if store.CountTakeover(unanswered) >= maxTakeovers {
 		err = fmt.Errorf("a call has waited through %d crashes", maxTakeovers)
 	}
@@ -121,7 +121,7 @@ func (r *resumed) root() inode.Ino {
 func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 	f, waits, failing := r.f, map[uint64]bool{}, 0
 	for _, q := range unanswered {
-		if waits[q.Header().Unique] = true; !q.Repeatable() {
+		if waits[q.Header().Unique] = true; !q.Repeatable() && left.Writes[q.Header().Unique] == nil {
 			failing++
 		}
 	}

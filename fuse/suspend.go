@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/varvefs/varve/client"
@@ -23,9 +22,6 @@ const (
 
 // ownCallPause is how long a pause waits for a cache.OwnCall. No longer one would help if its requests are not read.
 const ownCallPause = 10 * time.Millisecond
-
-// splitTime is after how long an append is taken to have no second half: see client.WriteFlags.More.
-const splitTime = time.Second
 
 var (
 	errNoState = errors.New("a mount without Config.State can have no successor")
@@ -86,7 +82,9 @@ func (s *Server) serveBlockers(ctx context.Context, step time.Duration) bool {
 }
 
 func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error) {
-	pause, endPause := s.conn.NextPause(), s.fs.notify.Pause()
+	pause := s.conn.NextPause()
+	drained := s.fs.drainAppends(ctx, pause, limit)
+	endPause := s.fs.notify.Pause()
 	pause.Begin()
 	defer func() {
 		if err != nil {
@@ -94,17 +92,12 @@ func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error
 			endPause()
 		}
 	}()
-	// The successor would not keep other mounts from appending between the two halves of a write.
-	begin := time.Now()
-	halfWritten := func(h *handle) bool {
-		at := h.split.Load()
-		return at != nil && begin.Sub(*at) < splitTime
+	if !drained {
+		return errBusy
 	}
+	begin := time.Now()
 	for quiet := false; !quiet; {
 		quiet = pause.Quiet() && s.fs.notify.Idle() && s.fs.failed.over()
-		if (quiet || time.Since(begin) > firstPause) && slices.ContainsFunc(s.fs.open.all(), halfWritten) {
-			return errBusy
-		}
 		if !quiet && time.Since(begin) > ownCallPause && s.fs.notify.Calling() {
 			return errOwnCall
 		}
@@ -116,7 +109,7 @@ func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error
 		return err
 	}
 	s.notifier.frozen.Store(true)
-	s.handOver()
+	s.handOver(pause.Held())
 	return nil
 }
 
@@ -153,9 +146,10 @@ func awaitStall(ctx context.Context, backlog func() int64) {
 }
 
 // handOver saves what is not kept up to date in the Store.
-func (s *Server) handOver() {
+func (s *Server) handOver(held map[uint64][]byte) {
 	f := s.fs
 	left := f.notify.Export()
+	left.Writes = held
 	left.Tickets, left.Tools = f.tickets.All(), map[uint64]state.ToolAnswer{}
 	for _, h := range f.open.all() {
 		if last := h.tool.Last(); last.JSON != nil {

@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"errors"
-	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -91,16 +90,12 @@ func (f *fileSystem) appendPart(
 ) (at int64, written uint32, err error) {
 	off, size := int64(in.Offset), int64(in.Size)
 	call := &appendCall{barriers: &f.barriers, node: in.NodeId, thread: in.Pid, size: in.Size, at: off}
-	likelyCut := !isDirect(in) && off%cache.PageSize != 0 && (off+size)%cache.PageSize == 0
-	if h.split.Store(nil); likelyCut {
-		h.split.Store(new(time.Now()))
-	}
 	switch w.Where = &call.at; {
 	case isDirect(in) && size < transport.RequestPages(): // it is the last part
 	case f.barriers.work(in.NodeId):
 		w.PartOf = call
 	default:
-		w.More = likelyCut
+		w.More = !isDirect(in) && off%cache.PageSize != 0 && (off+size)%cache.PageSize == 0
 	}
 	written, err = writePieces(ctx, h, in, data, w)
 	return call.at, written, err

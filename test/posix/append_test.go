@@ -2,8 +2,10 @@ package posix_test
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/calls"
 )
 
 // The kernel takes appends through its page cache when O_APPEND was set by fcntl(2), and before Linux 6.6 when the file
@@ -41,6 +45,48 @@ func testCachedAppenders(t *testing.T, p pair) {
 			if record := data[at : at+size]; record[0] == 0 || bytes.Count(record, record[:1]) != size {
 				t.Fatalf("%s: the record at %d is torn", path, at)
 			}
+		}
+	}
+}
+
+// The kernel copies a cached append into its page at the size that it knows. A read must not find the record there if
+// another mount has appended first.
+func testAsyncReadsOfLog(t *testing.T, p pair) {
+	const records, size = 120, 16
+	a, b := p.at("log")
+	write(t, a, "")
+	rows, err := calls.Select(`^read/(aio|io_uring)/O_RDWR$`, "")
+	must(t, err)
+	reader := rows.File(a)
+	must(t, reader.OpenAll())
+	var writing atomic.Int32
+	for w, path := range []string{a, b} {
+		f := open(t, path, os.O_WRONLY)
+		_, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_APPEND)
+		must(t, err)
+		writing.Add(1)
+		go func() {
+			defer writing.Add(-1)
+			for i := range records {
+				if _, err := fmt.Fprintf(f, "%d %13d\n", w, i); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(4 * time.Millisecond) // ends the mount's time slice
+			}
+		}()
+	}
+	seen := map[string]bool{}
+	for random := rand.New(rand.NewPCG(1, 1)); writing.Load() > 0; {
+		got, failure := reader.Do(rows.Draw(random, calls.Read), calls.Args{N: 2 * records * size, SizeKnown: true})
+		seen[string(got.Data)], err = true, cmp.Or(err, failure)
+	}
+	must(t, cmp.Or(err, reader.Close()))
+	log, err := os.ReadFile(b)
+	must(t, err)
+	want(t, "the reads have seen the log grow", len(seen) > 1, true)
+	for text := range seen {
+		if !bytes.HasPrefix(log, []byte(text)) {
+			t.Fatalf("a read gave\n%s\nand the log is\n%s", text, log)
 		}
 	}
 }

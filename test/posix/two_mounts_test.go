@@ -49,6 +49,7 @@ func TestTwoMounts(t *testing.T) {
 		"Permissions":           testPermissionsElsewhere,
 		"Appenders":             testAppenders,
 		"CachedAppenders":       testCachedAppenders,
+		"AsyncReadsOfLog":       testAsyncReadsOfLog,
 		"FinishedAppends":       testFinishedAppends,
 		"FollowedAppends":       testFollowedAppends,
 		"OpenedBesideAppender":  testOpenedBesideAppender,

@@ -13,6 +13,9 @@ type Handover struct {
 	Tools   map[uint64]ToolAnswer `json:"tools,omitempty"` // by handle
 	Tickets map[uint64]Ticket     `json:"tickets,omitempty"`
 
+	// Writes are the WRITEs that were read but not begun, with their data, by request.
+	Writes map[uint64][]byte `json:"writes,omitempty"`
+
 	// What the kernel has yet to forget.
 	Names map[inode.Ino][]string `json:"names,omitempty"`
 	Attrs []inode.Ino            `json:"attrs,omitempty"`

@@ -223,6 +223,9 @@ func (r *Conn) answer(b *Frame, later bool) error {
 		b.m = abi.Refuse(b.Out, b.unique, gofuse.EIO)
 		return nil
 	}
+	if b.opcode == abi.OpWrite {
+		r.pause.Load().holdWrite(b)
+	}
 	m, done := r.handler.Admit(b.Request(), b.Out)
 	if b.saved != nil { // INIT is not
 		b.saved.Begin()

@@ -4,9 +4,13 @@ import (
 	"errors"
 	"os"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
 )
 
 var errPaused = errors.New("no requests are read")
@@ -18,10 +22,14 @@ type Pause struct {
 	active       atomic.Bool
 	readerRests  atomic.Bool
 	resting      atomic.Int32 // handlers
+
+	holds atomic.Pointer[func(*gofuse.WriteIn) bool]
+	mu    sync.Mutex
+	held  map[uint64][]byte
 }
 
 func newPause(r *Conn) *Pause {
-	return &Pause{conn: r, begun: make(chan struct{}), ended: make(chan struct{})}
+	return &Pause{conn: r, begun: make(chan struct{}), ended: make(chan struct{}), held: map[uint64][]byte{}}
 }
 
 // NextPause returns the pause that is under way, or else the next one.
@@ -72,6 +80,28 @@ func (p *Pause) Begun() <-chan struct{} { return p.begun }
 func (p *Pause) Rest() {
 	p.resting.Add(1)
 	<-p.ended
+}
+
+// HoldWrites makes the WRITEs that holds selects Rest, from now on. holds may block. Begin must follow.
+func (p *Pause) HoldWrites(holds func(*gofuse.WriteIn) bool) { p.holds.Store(&holds) }
+
+// Held returns those requests by their numbers, once the pause is Quiet. The Store has only their first bytes.
+func (p *Pause) Held() map[uint64][]byte { return p.held }
+
+func (p *Pause) holdWrite(b *Frame) {
+	holds := p.holds.Load()
+	if holds == nil {
+		return
+	}
+	p.conn.calls.Yield(b.unique)
+	if (*holds)(new(abi.As[gofuse.WriteIn](b.Request()))) {
+		p.mu.Lock()
+		p.held[b.unique] = b.Request()
+		p.mu.Unlock()
+		p.conn.frames.gate.Leave(b.size()) // the reader must not wait for this memory
+		p.Rest()
+		p.conn.frames.gate.Take(b.size())
+	}
 }
 
 func (p *Pause) restReader() {

@@ -59,8 +59,10 @@ func Agree(server *gofuse.ProtocolServer, m *state.Mount) error {
 }
 
 // Resume takes over the Devices of a process that runs no more. Serve parks requests until Activate. Of those
-// that the process has read, Resume returns the unanswered ones; they are valid until Serve.
-func Resume(devices []int, read []*state.Request, cfg Config, parker Parker) (_ *Conn, unanswered []*state.Request, _ error) {
+// that the process has read, Resume returns the unanswered ones; they are valid until Serve. held is its Pause.Held.
+func Resume(
+	devices []int, read []*state.Request, held map[uint64][]byte, cfg Config, parker Parker,
+) (_ *Conn, unanswered []*state.Request, _ error) {
 	if err := cmp.Or(Agree(cfg.Server, cfg.Store.Mount), cfg.Handler.Negotiate(cfg.Store.Mount.Init[:])); err != nil {
 		return nil, nil, err
 	}
@@ -77,8 +79,10 @@ func Resume(devices []int, read []*state.Request, cfg Config, parker Parker) (_ 
 			continue
 		}
 		s.place = q
-		b := s.received(r.frames.large.Get().(*Frame), devices[i], int(min(h.Length, state.RequestSize)))
-		b.lost = !q.Repeatable()
+		b := r.frames.large.Get().(*Frame)
+		whole := copy(b.in, held[h.Unique])
+		b = s.received(b, devices[i], max(whole, int(min(h.Length, state.RequestSize))))
+		b.lost = whole == 0 && !q.Repeatable()
 		s.backlog, unanswered = append(s.backlog, b), append(unanswered, q)
 	}
 	r.standby = s
