@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
@@ -28,6 +30,8 @@ func (p pausing) Value(key any) any {
 // fewer it runs other afterwards, and returns false.
 func overtake(f *File, nth int, call func(context.Context), other func()) bool {
 	var mu sync.Mutex
+	var others sync.WaitGroup
+	defer others.Wait()
 	call(pausing{bg, func() {
 		mu.Lock()
 		defer mu.Unlock()
@@ -37,7 +41,17 @@ func overtake(f *File, nth int, call func(context.Context), other func()) bool {
 		busy := f.n.caps.Used(inode.R|inode.W) || f.n.data != nil && f.n.data.Claimed()
 		if f.n.mu.Unlock(); !busy {
 			if nth--; nth == -1 {
-				other()
+				var done atomic.Bool
+				others.Go(func() {
+					defer done.Store(true)
+					other()
+				})
+				// A grant that was on its way begins a use for the paused call, and other may wait for that.
+				for ; !done.Load() && !busy; time.Sleep(time.Millisecond) {
+					f.n.mu.Lock()
+					busy = f.n.caps.Used(inode.R | inode.W)
+					f.n.mu.Unlock()
+				}
 			}
 		}
 	}})
