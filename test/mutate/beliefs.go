@@ -24,4 +24,6 @@ var beliefMutations = []aimed{
 		"		f.catchUp(ctx, h.Ino, &in.InHeader)\n", ""}, onMounts("^TestTwoMounts$/LockSetsTheSize")},
 	{mutation{"belief-mode-beside-writer", "the kernel discards a new mode beside a writer", "fuse/internal/isize/isize.go",
 		"return s.Unchecked || ", "return true || "}, onMounts("^TestTwoMounts$/ModeBesideWriter")},
+	{mutation{"belief-async-read", "an asynchronous read raises the size over a cached append", "fuse/internal/cache/readers.go",
+		"	q.forRead = true\n", ""}, onMounts("^TestTwoMounts$/AsyncReadsOfLog")},
 }
