@@ -93,10 +93,16 @@ part-%:
 # result is cached: the tests in test/ build the binary, so Go cannot tell whether one still holds.
 ALL     := ./test/system ./segment ./master ./client ./test/ha ./test/posix ./test/page ./test/sim/data ./vip ./...
 test: needs build lint
+	$(MAKE) --no-print-directory -j2 test-packages test-csi test-racing
+
+# The compiler, the linker and the tests would spend a quarter of their time in collecting small heaps.
+test: export GOGC = 400
+.PHONY: test-packages test-racing
+test-packages:
+	VARVE_PROGRAM=$(abspath $(BIN)) $(GOTEST) -vet=off -count=1 -p 5 -parallel 4 -timeout 40m $(ALL)
+test-racing:
 	$(GORACE) -vet=off -short $(PURE) ./fuse/internal/...
 	$(GORACE) -vet=off -short -run '$(RACING)' ./client
-	VARVE_PROGRAM=$(abspath $(BIN)) $(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
-	$(MAKE) test-csi
 
 # csi-test refuses the flag -parallel.
 test-csi:

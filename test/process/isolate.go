@@ -136,8 +136,8 @@ func runIsolated(name string, live bool, flags ...string) (string, error) {
 	if haveNamespaces() {
 		cmd = inNamespaces(args...)
 	}
-	// Tools find the running clusters of 'varve up' in XDG_RUNTIME_DIR.
-	cmd.Env = append(os.Environ(), isolatedVariable+"=1", "TMPDIR="+dir, "XDG_RUNTIME_DIR="+dir)
+	// Tools find the running clusters of 'varve up' in XDG_RUNTIME_DIR. Daemons collect garbage as they do at a site.
+	cmd.Env = append(os.Environ(), isolatedVariable+"=1", "TMPDIR="+dir, "XDG_RUNTIME_DIR="+dir, "GOGC=")
 	var out strings.Builder
 	if cmd.Stdout, cmd.Stderr = &out, &out; live {
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
