@@ -169,9 +169,6 @@ func (f *Inode) EndRevocation(r caps.Revocation, mark uint64) {
 // Confirm keeps of the capabilities only those that the master has confirmed on a new connection.
 func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
 	f.EndHold()
-	if f.split != nil && f.split.wanted > 0 { // by the master of the old connection
-		f.EndSplit()
-	}
 	loss := revoke.Confirm(f.view(), kept)
 	if loss.Forget {
 		f.forget()
