@@ -151,7 +151,7 @@ func (c *cluster) stream(flow, depth int, size int64) {
 // Whatever the number of servers and streams, any ten seconds have the limit within a tenth; within a fifth if the
 // bucket is away for one of them.
 func TestAccountsShareALimit(t *testing.T) {
-	for seed := range seeds.Of(t, 30, 35, 280862086004746, 1886172280258688) {
+	for seed := range seeds.Of(t, 30) {
 		for _, why := range []outage{stalled, reconnected, replaced} {
 			shareALimit(t, seed, why)
 		}

@@ -112,8 +112,8 @@ func (m *farm) execute(o Order) {
 // TestHostsProperty: in any cluster new chunks, and those that are repaired or lie anywhere, end on as many hosts as
 // can be had, and no more copies are made than that takes.
 func TestHostsProperty(t *testing.T) {
-	for seed := range seeds.Of(t, 200, 0) {
-		hostsProperty(t, seed)
+	for seed := range seeds.Of(t, 201) {
+		hostsProperty(t, seed-1)
 	}
 }
 

@@ -75,7 +75,7 @@ func sparseOp(s *State, rng *rand.Rand, dir inode.Ino) Op {
 // TestQuotaCountsBlocks: after each of many random ops, and in a loaded image, a quota counts what stat(2) shows; and a
 // Share or the end of a snapshot adds no more than was announced.
 func TestQuotaCountsBlocks(t *testing.T) {
-	for seed := range seeds.Of(t, 30, 227721085190145) {
+	for seed := range seeds.Of(t, 30) {
 		s, rng := New(1), rand.New(rand.NewPCG(seed, 0))
 		ses := s.Apply(&Entry{Time: 1, Op: &SessionOpen{}}).Session
 		dir := s.Apply(&Entry{Time: 1, Op: &Make{Parent: inode.Root, Name: "d", What: inode.Dir}}).Ino

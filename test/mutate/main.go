@@ -3,7 +3,7 @@
 //
 //	go run ./test/mutate [-only REGEXP] [-list]
 //
-// If a simulation misses a mutation, VARVE_SIM_TO=2000 looks for a seed to add to its test.
+// If a simulation misses a mutation, VARVE_SIM_TO=2000 looks for a seed whose trace shows the scenario to write.
 package main
 
 import (

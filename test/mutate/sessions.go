@@ -27,7 +27,8 @@ var sessionMutations = []aimed{
 	{mutation{"reconnect-w-unclaimed", "a mount does not claim what it writes to", reconnection,
 		"slices.Concat(c.first, c.rest)", "c.rest"}, credentials},
 	{mutation{"reconnect-locks-kept", "a mount believes in locks that the master has refused", reconnection,
-		"LostLocks: reply.Unlocked, Reopen: reply.LocksLost", "Reopen: false"}, credentials},
+		"LostLocks: reply.Unlocked, Reopen: reply.LocksLost", "Reopen: false"},
+		scenario("TestMountLearnsOfALostLock")},
 	{mutation{"reconnect-done-early", "the master may forget the outcome of a change that will be sent again", resending,
 		"c.OnceOf().Done = m.doneSeq", "c.OnceOf().Done = m.lastSeq - 1"}, credentials},
 }

@@ -3,7 +3,7 @@ package main
 // stripes is the simulation of clusters with erasure codes.
 var stripes = [][]string{{"./test/sim/data", "-run", "^TestSeeds$/stripes"}}
 
-// stripeMutations break erasure coding. Only the simulation may notice them.
+// stripeMutations break erasure coding.
 var stripeMutations = []aimed{
 	{mutation{"ec-hole-before-hide", "a punch makes a hole in the overlay, and the stripe is not hidden",
 		"client/writeback/send.go", "w.hide((*[]*Extent)(&w.dirty)); s.Do != Rest", "w.hide(new([]*Extent)); s.Do != Rest"},
@@ -13,7 +13,8 @@ var stripeMutations = []aimed{
 	{mutation{"ec-seal-failed-part", "a mount seals a stripe of which a part is not durable",
 		"client/writeback/coding.go", "if failure != nil {", "if failure != nil && false {"}, stripes},
 	{mutation{"ec-sync-before-seal", "fsync returns, and the size is committed, before the seal",
-		"client/writeback/file.go", " || slices.ContainsFunc(w.coding.frozen, older)", ""}, stripes},
+		"client/writeback/file.go", " || slices.ContainsFunc(w.coding.frozen, older)", ""},
+		named("./client/writeback", "TestCodedBytesAreDurableOnlyWhenSealed")},
 	{mutation{"ec-mount-sums", "a mount enters the checksums of its stripe by their place in the part",
 		"client/writeback/encoder.go", "g.Origin(part, at+uint32(i)*chunk.Block), sum", "at+uint32(i)*chunk.Block, sum"},
 		stripes},
@@ -43,5 +44,6 @@ var stripeMutations = []aimed{
 	{mutation{"ec-read-without-overlay", "a read passes over the overlay", "internal/readplan/plan.go",
 		"case loc.Bare || p.asked.empty():", "case true:"}, stripes},
 	{mutation{"ec-decoded-unchecked", "a degraded read does not check what it has decoded", "internal/readplan/decode.go",
-		"if !sources.has(i) && !p.g.Check(", "if false && !p.g.Check("}, stripes},
+		"if !sources.has(i) && !p.g.Check(", "if false && !p.g.Check("},
+		scenario("TestDegradedReadMeetsWrongParity")},
 }

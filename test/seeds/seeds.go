@@ -14,9 +14,9 @@ import (
 
 const variable = "VARVE_SEED"
 
-// Of yields the seeds 1 to n and then those that have once failed, until the test fails.
-func Of(t testing.TB, n int, failed ...uint64) iter.Seq[uint64] {
-	list, err := choose(os.Getenv(variable), n, failed)
+// Of yields the seeds 1 to n, until the test fails.
+func Of(t testing.TB, n int) iter.Seq[uint64] {
+	list, err := choose(os.Getenv(variable), n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func Of(t testing.TB, n int, failed ...uint64) iter.Seq[uint64] {
 		passed := false
 		defer func() { // also after Fatal or a panic
 			if !passed && !t.Skipped() {
-				t.Logf("replay with %s=%d go test -run '^%s$'; once it is mended, add that seed to the test",
+				t.Logf("replay with %s=%d go test -run '^%s$'; once it is mended, add a scenario for the case",
 					variable, seed, t.Name())
 			}
 		}()
@@ -38,35 +38,29 @@ func Of(t testing.TB, n int, failed ...uint64) iter.Seq[uint64] {
 	}
 }
 
-// Run runs a test with the seed 1, and as a subtest with each that has once failed.
-func Run(t *testing.T, test func(t *testing.T, seed uint64), failed ...uint64) {
-	run := func(t *testing.T, seed uint64) {
-		t.Logf("%s=%d", variable, seed)
-		test(t, seed)
-	}
-	list := slices.Collect(Of(t, 1, failed...))
-	run(t, list[0]) // no subtest, so that it can be parallel to other tests
-	for _, seed := range list[1:] {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, seed) })
-	}
+// Run runs a test with one seed. It is no subtest, so that it can be parallel to other tests.
+func Run(t *testing.T, test func(t *testing.T, seed uint64)) {
+	seed := slices.Collect(Of(t, 1))[0]
+	t.Logf("%s=%d", variable, seed)
+	test(t, seed)
 }
 
-func choose(setting string, n int, failed []uint64) (list []uint64, err error) {
+func choose(setting string, n int) (list []uint64, err error) {
 	first := uint64(1)
 	switch setting {
 	case "":
 	case "fresh":
-		first, failed = 1<<32+uint64(rand.Uint32())<<16, nil
+		first = 1<<32 + uint64(rand.Uint32())<<16
 	default:
 		if first, err = strconv.ParseUint(setting, 10, 64); err != nil {
 			return nil, fmt.Errorf("%s=%q: want a number, or fresh", variable, setting)
 		}
-		n, failed = 1, nil
+		n = 1
 	}
 	for i := range uint64(n) {
 		list = append(list, first+i)
 	}
-	return slices.Concat(list, failed), nil
+	return list, nil
 }
 
 // Count is how often a test repeats something: fixed times, or soak times once VARVE_SEED is set, so that a replay

@@ -8,6 +8,8 @@ import (
 	"github.com/varvefs/varve/test/sim/seed"
 )
 
+func TestMain(m *testing.M) { seed.Main(m) }
+
 // TestSeeds runs clusters; see seed.Try.
 func TestSeeds(t *testing.T) {
 	var sum Stats

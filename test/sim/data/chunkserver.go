@@ -29,6 +29,7 @@ type serverHost struct {
 	ballast bool                       // something else takes up half of the disk
 	left    map[chunk.ID]chunk.Version // what the store had when the last process ended
 	deleted int                        // replicas, by orders
+	waits   int                        // of its stores for the disk
 
 	// As the operator wants it.
 	labels  class.Labels
@@ -98,7 +99,7 @@ func (h *serverHost) openStore() *segment.Manual {
 		Log:        w.Log.With("host", h.name),
 		IndexCache: int64(h.id%2) * 64, // every other one keeps hardly a map in memory
 		Create:     &segment.Identity{Disk: uint64(h.id), Server: h.id},
-	}, d.Step)
+	}, func() bool { h.waits++; return d.Step() })
 	if err != nil {
 		w.Failf("%s: open the store: %v", h, err)
 	}
@@ -282,10 +283,12 @@ func (s *server) sync(r *link.Request) {
 		return
 	}
 	s.After(s.w.Rare(50*seed.Us), func() { // it waits in a lane
+		waits := s.h.waits
 		if err := s.store.Sync(ids); err != nil {
 			r.Fail(err)
 			return
 		}
+		s.w.markIf(s.h.waits > waits, syncWaited)
 		r.Reply(nil, nil, nil)
 	})
 }

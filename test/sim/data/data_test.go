@@ -1,40 +1,31 @@
 package data
 
 import (
-	"bytes"
 	"io"
-	"runtime"
 	"testing"
 
-	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/test/sim/seed"
 )
 
-// TestMain makes memory cheap. A run keeps little, so without ballast the collector would empty the pools of package
-// buffer several times in each. Killed processes lose their buffers, each of which would keep a block of huge pages.
-func TestMain(m *testing.M) {
-	buffer.Spare(true)
-	ballast := make([]byte, 64<<20)
-	m.Run()
-	runtime.KeepAlive(ballast)
-}
+func TestMain(m *testing.M) { seed.Main(m) }
 
 // worlds are the kinds of runs, with the number of seeds that each gets in an ordinary test.
 var worlds = []struct {
-	name   string
-	seeds  int
-	run    func(uint64, io.Writer) (Stats, error)
-	failed []uint64 // further seeds that have caught a fault or a mutation
+	name  string
+	seeds int
+	run   func(uint64, io.Writer) (Stats, error)
+
+	repeats int // so many of them run again with a trace, and must do the same: else a seed would be of no use
 }{
-	{"keys", 200, Run, []uint64{213, 238, 435, 499, 1195, 195350846308367}},
-	{"credentials", 100, RunWithCredentials, []uint64{133, 288, 951, 1643}},
-	{"stripes", 100, RunWithStripes, []uint64{106, 322}},
-	{"disasters", 60, RunWithDisasters, []uint64{61, 62, 76, 110, 136, 456, 656, 1123, 185304694915072}},
-	{"snapshots", 36, RunWithSnaps, nil},
-	{"sharing", 15, RunWithSharing, nil},
-	{"parallel", 48, RunInParallel, []uint64{4103, 4797, 7933}},
-	{"warm", 48, RunWarm, nil},
+	{"keys", 200, Run, 8},
+	{"credentials", 100, RunWithCredentials, 2},
+	{"stripes", 100, RunWithStripes, 6},
+	{"disasters", 60, RunWithDisasters, kindsOfDisaster},
+	{"snapshots", 36, RunWithSnaps, 3},
+	{"sharing", 15, RunWithSharing, 1},
+	{"parallel", 48, RunInParallel, 1},
+	{"warm", 48, RunWarm, 1},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -48,10 +39,15 @@ func TestSeeds(t *testing.T) {
 			runs := 0
 			seed.Try(t, kind.seeds, func(seed uint64, trace io.Writer) error {
 				s, err := kind.run(seed, trace)
+				if err == nil && runs < kind.repeats {
+					if again, err := kind.run(seed, io.Discard); err != nil || again != s {
+						t.Errorf("seed %d: first %+v, then %+v; error: %v", seed, s, again, err)
+					}
+				}
 				sum.add(&s)
 				runs++
 				return err
-			}, kind.failed...)
+			})
 			t.Logf("%+v", sum)
 			if s := sum.Shared; kind.name == "parallel" && runs >= kind.seeds && min(s.Beside, s.Yields, s.Syncs) < 3*runs {
 				t.Errorf("%d seeds have shared W too rarely: %+v", runs, s)
@@ -114,32 +110,4 @@ func (s *Stats) add(o *Stats) {
 	}
 	s.Disabled |= o.Disabled
 	s.Virtual, s.Sum = s.Virtual+o.Virtual, s.Sum*31+o.Sum
-}
-
-// TestRepeats: a seed does the same every time, with and without a trace, or it
-// would be no use.
-func TestRepeats(t *testing.T) {
-	for seed := uint64(1); seed <= 19+kindsOfDisaster; seed++ {
-		run := Run
-		if seed > 16+kindsOfDisaster {
-			run = RunWithSnaps
-		} else if seed > 16 {
-			run = RunWithDisasters
-		} else if seed > 10 {
-			run = RunWithStripes
-		} else if seed > 8 {
-			run = RunWithCredentials
-		}
-		one, err := run(seed, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		two, err := run(seed, new(bytes.Buffer))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if one != two {
-			t.Errorf("seed %d: first %+v, then %+v", seed, one, two)
-		}
-	}
 }

@@ -148,11 +148,16 @@ func (s *site) run(list []int) {
 		s.Notef("DISASTER: %s", disasters[i].name)
 		s.stats.Disasters[i]++
 		disasters[i].strike(s)
-		s.checkFiles()
-		s.removeSpoilt()
-		s.awaitRest()
-		s.checkFiles()
+		s.checkAftermath()
 	}
+}
+
+// checkAftermath reads all files after a disaster, and again when the cluster has come to rest.
+func (s *site) checkAftermath() {
+	s.checkFiles()
+	s.removeSpoilt()
+	s.awaitRest()
+	s.checkFiles()
 }
 
 // safety is what a class asks for.
@@ -216,9 +221,9 @@ func (s *site) try(limit seed.Nanos, do func(*mount) error) error {
 }
 
 // must ends the run if a call of a program has failed.
-func (s *site) must(what string, err error) {
+func (w *world) must(what string, err error) {
 	if err != nil {
-		s.Failf("%s: %v", what, err)
+		w.Failf("%s: %v", what, err)
 	}
 }
 

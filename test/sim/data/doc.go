@@ -71,4 +71,6 @@
 //
 // TestSeeds/warm has worlds of the first two kinds in which programs rest with full caches, leaders fail often, and mounts
 // are lost or delayed with them (warm.go).
+//
+// Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, marks.go).
 package data

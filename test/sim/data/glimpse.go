@@ -51,6 +51,7 @@ func (f *file) stat() {
 			}
 		}
 	})
+	w.markIf(early && err == nil && reply.Attr.Size != truth.size, statBeforeApply)
 	if err != nil || early || truth.changes != changes || f.caps.Holds(inode.W) && !f.caps.Shared() || f.data.Stranded() {
 		return
 	}

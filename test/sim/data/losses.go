@@ -95,17 +95,23 @@ func (c *coding) spoil() {
 	id, off := s.IDs[int(s.K)+w.Rng.IntN(int(s.M))], uint32(w.Rng.IntN(4))*pageSize
 	holders := w.partHolders(id)
 	if h := holders[0]; len(holders) == 1 && h.run != nil {
-		w.Notef("%s: the block at %d of part %v is spoiled", h, off, id)
 		c.spoiled[id] = true
-		b := w.bytes(pageSize)
-		if _, err := h.run.store.Write(segment.Write{
-			Chunk: id, Version: wire.PartVersion, What: wire.WriteData, Off: off, Len: pageSize, Data: b,
-			Sums: chunk.AppendSums(nil, off, b),
-		}); err != nil {
-			w.Failf("%s: %v", h, err)
-		}
-		h.run.kick()
+		h.spoil(id, off)
 	}
+}
+
+// spoil overwrites a block of a part.
+func (h *serverHost) spoil(id chunk.ID, off uint32) {
+	w := h.w
+	w.Notef("%s: the block at %d of part %v is spoiled", h, off, id)
+	b := w.bytes(pageSize)
+	if _, err := h.run.store.Write(segment.Write{
+		Chunk: id, Version: wire.PartVersion, What: wire.WriteData, Off: off, Len: pageSize, Data: b,
+		Sums: chunk.AppendSums(nil, off, b),
+	}); err != nil {
+		w.Failf("%s: %v", h, err)
+	}
+	h.run.kick()
 }
 
 // writeOff has the masters forget the chunkservers that were destroyed, and replaces some of them.

@@ -34,6 +34,7 @@ type masterRun struct {
 	driving bool
 	writing bool
 	awake   bool
+	slow    seed.Nanos // that its writes take longer than those of the others
 	taken   [][]journal.Committed
 	goals   demands // see demanded
 	era     era     // of goals
@@ -182,7 +183,7 @@ func (r *masterRun) drive(step func() error) {
 	}
 	if r.log.Writing() && !r.writing {
 		r.writing = true
-		r.After(r.w.Rare(100*seed.Us)+r.w.plan.log, func() {
+		r.After(r.w.Rare(100*seed.Us)+r.w.plan.log+r.slow, func() {
 			r.writing = false
 			r.fail(r.log.Write())
 			r.drive(r.log.Turn)

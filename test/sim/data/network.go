@@ -197,6 +197,7 @@ func (e *end) finish(why error) {
 func (e *end) tell() {
 	w, to := e.p.w, e.other
 	if w.One(2) || w.narrowed(e.p.host, to.p.host) {
+		buffer.Put(e.sent)
 		e.sent = nil
 	}
 	var last func()

@@ -12,11 +12,7 @@ import (
 // playScript runs programs in a world without faults that has one file, and waits until they have ended.
 func playScript(t *testing.T, mounts int, script func(w *world, open []*open, start func(mount int, program func()))) Stats {
 	t.Helper()
-	w := &world{}
-	r, err := seed.Play(1, nil, func(r *seed.Run) {
-		w.Run = r
-		defer w.end()
-		w.startCalm(func(w *world) { w.plan.mounts, w.plan.others = mounts, 1 })
+	return playCalm(t, func(w *world) { w.plan.mounts, w.plan.others = mounts, 1 }, func(w *world) {
 		var files []*open
 		for _, m := range w.mounts {
 			files = append(files, m.openFile(w.files[0]))
@@ -31,12 +27,7 @@ func playScript(t *testing.T, mounts int, script func(w *world, open []*open, st
 				w.Failf("the programs do not end%s", w.waiting())
 			}
 		}
-		w.finish()
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return w.outcome(r)
 }
 
 // step runs a program on a mount to its end.
@@ -44,6 +35,7 @@ func (w *world) step(mount int, program func()) {
 	done := false
 	w.mounts[mount].Go(func() { program(); done = true })
 	for end := w.Now + restLimit; !done; w.Pass(seed.Ms, nil) {
+		w.After(seed.Ms, func() {}) // else time stands still when no event is that near
 		if w.Now > end {
 			w.Failf("a step does not end%s", w.waiting())
 		}

@@ -308,17 +308,18 @@ func (s *site) needed(on hostSet) (ids map[chunk.ID]int, total int) {
 
 // noteSplit gives up the sharing of a family if the source of a copy has one of its versions and lacks another. The
 // master asks no second source, so that the target may come to store the two apart.
-func (s *site) noteSplit(source *serverHost, id chunk.ID) {
+func (s *site) noteSplit(source *serverHost, id chunk.ID) (split bool) {
 	for _, r := range s.ledger {
 		if s.stored(r).ID != id {
 			continue
 		}
 		for _, other := range s.ledger {
 			if at := s.stored(other); other.family == r.family && at.ID != 0 && !slices.Contains(s.members(at.copies), source) {
-				r.family.unshared = true
+				r.family.unshared, split = true, true
 			}
 		}
 	}
+	return split
 }
 
 // wasted describes a disk that has more than the files need of it; "": there is none.

@@ -35,7 +35,8 @@ func (s *server) common(r *link.Request) {
 		return
 	}
 	if s.w.kinAsked != nil { // the master does not ask again about a family that it remembers
-		s.w.kinAsked(s.h, m.Of.Chunk)
+		split := s.w.kinAsked(s.h, m.Of.Chunk)
+		s.w.markIf(split, sourceLacksKin)
 	}
 	var with []segment.Ref
 	for _, k := range m.With {

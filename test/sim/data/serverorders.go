@@ -179,7 +179,8 @@ func (d orderDisk) Checksums(id chunk.ID, info replica.Info) (sums []uint32, err
 	if err != nil {
 		return nil, err
 	}
-	buf := make([]byte, replica.DigestBlock)
+	buf := borrow(int(min(replica.DigestBlock, info.Length)))
+	defer release(buf)
 	for off := uint32(0); off < info.Length; off += replica.DigestBlock {
 		b := buf[:min(replica.DigestBlock, info.Length-off)]
 		for len(ranges) > 0 && ranges[0].Off+ranges[0].Len <= off {

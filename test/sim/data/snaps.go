@@ -105,7 +105,9 @@ func (s *snapper) run() {
 func (m *mount) readSnaps() {
 	w, s := m.w, m.w.snapper
 	for s.reading = 0; !s.done; w.Sleep(w.Between(0, 300*seed.Ms)) {
-		if list := w.truth.snaps(); len(list) > 0 && w.truth.shown == w.truth.index { // a standby may be ahead
+		list := w.truth.snaps()
+		w.markIf(len(list) > 0 && w.truth.shown < w.truth.index, snapBeforeApply)
+		if len(list) > 0 && w.truth.shown == w.truth.index { // a standby may be ahead
 			if ino := pick(w, w.files).In(pick(w, list).ID); ino.Snap() != s.removing && w.truth.files[ino] != nil {
 				s.reading = ino.Snap()
 				if err := m.file(ino).lookAtAll(); err == nil {

@@ -94,6 +94,7 @@ func (s *site) fillAndTruncate() {
 		}
 		size := 1 + s.Rng.IntN(4*pageSize)
 		if !s.stored(r).Coded {
+			s.markIf(size < int(s.plan.shortest), fullWithCopies)
 			size = max(size, int(s.plan.shortest))
 		}
 		s.truncate(r, size)

@@ -45,6 +45,7 @@ type world struct {
 	narrow  map[[2]int]bool // from one host to another large packets are lost
 	truth   truth
 	stats   Stats
+	marks   map[mark]bool // that it has reached
 
 	operator *operator   // nil: the plan has no chores
 	demanded []demands   // by the trees of masters, in the order of time
@@ -58,7 +59,7 @@ type world struct {
 
 	pausedUntil seed.Nanos // see workInParallel
 
-	kinAsked func(*serverHost, chunk.ID) // told when the source of a copy is asked for its relatives; may be nil
+	kinAsked func(*serverHost, chunk.ID) (split bool) // told when the source of a copy is asked for its relatives; may be nil
 }
 
 // plan is what a seed makes of a run.

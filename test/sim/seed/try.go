@@ -24,7 +24,7 @@ const traced = 150
 
 // Try is a test of the seeds VARVE_SIM_FROM to VARVE_SIM_TO, and without them of those of seeds.Of. The first that
 // fails is run again for its trace.
-func Try(t *testing.T, n int, run func(seed uint64, trace io.Writer) error, failed ...uint64) {
+func Try(t *testing.T, n int, run func(seed uint64, trace io.Writer) error) {
 	try := func(seed uint64) {
 		err := run(seed, nil)
 		if err == nil {
@@ -45,7 +45,7 @@ func Try(t *testing.T, n int, run func(seed uint64, trace io.Writer) error, fail
 		}
 		return
 	}
-	for seed := range seeds.Of(t, n, failed...) {
+	for seed := range seeds.Of(t, n) {
 		try(seed)
 	}
 }
