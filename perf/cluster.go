@@ -16,6 +16,7 @@ import (
 type ClusterOptions struct {
 	ClusterLoad
 	Dir      string        // in the shared file system
+	Mounts   []string      // Dir through other mounts on this host, for the rows in lockstep
 	Name     string        // of this host
 	Run      string        // names the run if a launcher has started it
 	Rank     int           // of this host in such a run
@@ -40,20 +41,20 @@ type Slowest struct {
 }
 
 // Cluster is one host's share of the workloads that several hosts run together in one shared file system. The hosts
-// find each other through that. Each gets the same report.
-func Cluster(ctx context.Context, o ClusterOptions) (_ *Report, err error) {
-	t, ctx, err := joinTeam(ctx, o)
+// find each other through that. Each gets the same report, to which a host with Mounts then adds the rows in lockstep.
+func Cluster(ctx context.Context, o ClusterOptions) (*Report, error) {
+	rounds, err := teamRounds(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = t.leave(ctx, err) }()
-	var rounds [][]Row
-	for round := range o.Rounds {
-		w := &clusterWork{ClusterOptions: o, team: t, round: round, noise: noise(make([]byte, noiseBytes))}
-		if err := w.run(ctx); err != nil {
-			return nil, err
+	if len(o.Mounts) > 0 {
+		for i := range rounds {
+			rows, err := lockstepRound(ctx, o)
+			if err != nil {
+				return nil, err
+			}
+			rounds[i] = append(rounds[i], rows...)
 		}
-		rounds = append(rounds, w.rows)
 	}
 	r := newReport(fmt.Sprintf("%d hosts in %s", o.Hosts, o.Dir), "")
 	for k := range rounds[0] {
@@ -64,6 +65,23 @@ func Cluster(ctx context.Context, o ClusterOptions) (_ *Report, err error) {
 		r.Rows = append(r.Rows, medianRound(column))
 	}
 	return r, nil
+}
+
+// teamRounds measures the rows in which all hosts take part.
+func teamRounds(ctx context.Context, o ClusterOptions) (rounds [][]Row, err error) {
+	t, ctx, err := joinTeam(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = t.leave(ctx, err) }()
+	for round := range o.Rounds {
+		w := &clusterWork{ClusterOptions: o, team: t, round: round, noise: noise(make([]byte, noiseBytes))}
+		if err := w.run(ctx); err != nil {
+			return nil, err
+		}
+		rounds = append(rounds, w.rows)
+	}
+	return rounds, nil
 }
 
 // medianRound is the round of a row with the median rate, and the longest call of all rounds.

@@ -61,6 +61,26 @@ func TestCluster(t *testing.T) {
 	}
 }
 
+func TestLockstep(t *testing.T) {
+	reports, errs := onHosts(t, 1, func(_ int, o *ClusterOptions) context.Context {
+		o.Parts, o.Mounts = []string{}, []string{o.Dir, o.Dir}
+		return t.Context()
+	})
+	if r := reports[0]; errs[0] != nil || len(r.Rows) != 2 || r.Rows[0].Value <= 0 || r.Rows[1].Value <= 0 {
+		t.Errorf("%+v, %v", r, errs[0])
+	}
+	_, errs = onHosts(t, 1, func(_ int, o *ClusterOptions) context.Context {
+		o.Parts, o.Mounts = []string{}, []string{t.TempDir()}
+		return t.Context()
+	})
+	wantErrors(t, errs, "is not another mount of")
+
+	apart := lockstep{dirs: []string{t.TempDir(), t.TempDir()}, noise: noise(make([]byte, noiseBytes))}
+	apart.Size, apart.Progress = hardBlock, func(string) {}
+	_, err := apart.collective(t.Context())
+	wantErrors(t, []error{err}, "WRONG DATA in block 0")
+}
+
 func TestClusterEndsEverywhereWhenOneHostDoes(t *testing.T) {
 	_, errs := onHosts(t, 3, func(i int, o *ClusterOptions) context.Context {
 		ctx, cancel := context.WithCancel(t.Context())

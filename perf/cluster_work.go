@@ -62,6 +62,11 @@ func (c *calls) repeat(most int, d time.Duration, do func(i int) error) error {
 	return nil
 }
 
+// share is what has been done until now.
+func (c *calls) share() share {
+	return share{Calls: len(c.each), Took: time.Since(c.began), P99: percentile(c.each, 0.99), Max: percentile(c.each, 1)}
+}
+
 func (w *clusterWork) run(ctx context.Context) error {
 	own := func(rank int) string { return strconv.Itoa(rank) }
 	one := func(int) string { return "shared" }
@@ -137,8 +142,7 @@ func (w *clusterWork) row(ctx context.Context, name string, size int, work func(
 	if err := work(c); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	own := share{Calls: len(c.each), Took: time.Since(c.began), P99: percentile(c.each, 0.99), Max: percentile(c.each, 1)}
-	shares, err := w.team.exchange(ctx, own)
+	shares, err := w.team.exchange(ctx, c.share())
 	if err != nil {
 		return nil, err
 	}
@@ -259,7 +263,7 @@ func (w *clusterWork) checkLog(f io.Reader, written []share) error {
 
 // smallFiles has each host make files, which three others in turn look at, read and remove.
 func (w *clusterWork) smallFiles(ctx context.Context, name string, dir func(rank int) string) error {
-	path := func(rank, i int) string { return w.path(fmt.Sprintf("%s.d/%d.%d", dir(rank), rank, i)) }
+	path := func(rank, i int) string { return w.path(dir(rank) + ".d/" + unnumbered(i*w.Hosts+rank)) }
 	if err := os.MkdirAll(filepath.Dir(path(w.team.rank, 0)), 0o755); err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ type FilesOptions struct {
 	Duration time.Duration // of each row of random reads or writes
 	Files    int           // that are made, looked at, renamed and removed
 	Rounds   int
+	Remount  string // shell command that mounts the directory $1 anew, before each cold row; "": none
 	Progress func(string)
 }
 
@@ -64,7 +65,8 @@ func files(ctx context.Context, o FilesOptions, drop func() error, tree int) (*R
 	for round := range o.Rounds {
 		for i, dir := range o.Dirs {
 			o.Progress(fmt.Sprintf("round %d of %d: %s", round+1, o.Rounds, dir))
-			w := &fileWork{FilesOptions: o, drop: drop, local: local, tree: tree}
+			cool := func() error { return errors.Join(o.remount(ctx, dir), drop()) }
+			w := &fileWork{FilesOptions: o, drop: cool, local: local, tree: tree}
 			if err := w.run(ctx, dir); err != nil {
 				return nil, fmt.Errorf("%s: %w", dir, err)
 			}
@@ -117,6 +119,19 @@ func (r *Report) besideTable(w io.Writer) error {
 		fmt.Fprintln(t)
 	}
 	return t.Flush()
+}
+
+// remount empties the caches of a mount's own process. The command gets no pipe, which a daemon might keep open.
+func (o *FilesOptions) remount(ctx context.Context, dir string) error {
+	if o.Remount == "" {
+		return nil
+	}
+	c := exec.CommandContext(ctx, "sh", "-c", o.Remount, "remount", dir)
+	c.Stdout, c.Stderr = os.Stderr, os.Stderr
+	if err := c.Run(); err != nil {
+		return fmt.Errorf("remount with %q: %w", o.Remount, err)
+	}
+	return nil
 }
 
 // dropCaches makes the kernel forget what it has of files, so that the next reader has to fetch
@@ -278,6 +293,10 @@ func (w *fileWork) small(ctx context.Context, files []string, flags int, op file
 	})
 }
 
+// unnumbered is the name of file i. A mount of Varve prefetches along numbered names, which would flatter it. The factor
+// is odd, so no two names are the same.
+func unnumbered(i int) string { return fmt.Sprintf("%016x", uint64(i+1)*0x9e3779b97f4a7c15) }
+
 // names makes small files in one directory, and what else is done to names.
 func (w *fileWork) names(ctx context.Context) error {
 	const threads = 8
@@ -291,7 +310,7 @@ func (w *fileWork) names(ctx context.Context) error {
 		}
 	}
 	small := noise(make([]byte, 4096))
-	name := func(i int) string { return filepath.Join(dirs[0], "f"+strconv.Itoa(i)) }
+	name := func(i int) string { return filepath.Join(dirs[0], unnumbered(i)) }
 	var list []os.DirEntry
 	for _, s := range []struct {
 		name    string

@@ -50,6 +50,21 @@ func TestFilesParts(t *testing.T) {
 	}
 }
 
+func TestColdRowsRemount(t *testing.T) {
+	dir := t.TempDir()
+	o := FilesOptions{Dirs: []string{dir}, Parts: []string{"names"}, Files: 10, Rounds: 1, Progress: func(string) {}}
+	o.Remount = `printf x >>"$1/remounts"`
+	if _, err := files(t.Context(), o, func() error { return nil }, 0); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(dir + "/remounts"); string(got) != "xxx" {
+		t.Errorf("%d remounts for three cold rows: %v", len(got), err)
+	}
+	o.Remount = "false"
+	_, err := files(t.Context(), o, func() error { return nil }, 0)
+	wantErrors(t, []error{err}, "remount")
+}
+
 // TestBeside: the ratio is that of pairs, not that of medians.
 func TestBeside(t *testing.T) {
 	rounds := func(values ...float64) (rows []Row) {

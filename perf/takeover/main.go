@@ -22,6 +22,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -76,10 +77,13 @@ type result struct {
 	Later  float64   `json:"later_ms"`  // the same after it: the other voter comes back, and the leader catches up
 	Before float64   `json:"before_ms"` // the same before the strike: what the machine does by itself
 	Data   float64   `json:"data_ms"`   // longest of a caller that reads and writes
+	Back   float64   `json:"back_ms"`   // when the last session had reconnected; 0: not within the round
 	Sync   float64   `json:"sync_ms"`   // longest sync of the disk meanwhile
 	Median float64   `json:"sync_median_ms"`
 	Trace  []event   `json:"trace"`
 	struck span
+
+	Sessions int `json:"sessions"` // the further ones
 }
 
 // span is a time in which a failover took place.
@@ -192,7 +196,7 @@ func (b *bench) round(k kind) (result, error) {
 		return result{}, err
 	}
 	time.Sleep(window)
-	r := result{What: *what, At: time.Now()}
+	r := result{What: *what, At: time.Now(), Sessions: *sessions}
 	r.struck.from = r.At
 	if err := k(b, active, standby); err != nil {
 		return r, err
@@ -216,7 +220,8 @@ func (b *bench) judge(r *result, end time.Time, rec *perf.FailoverRecord, disk *
 		until = gap.End()
 	}
 	r.Median, r.Sync = disk.between(r.struck.from.Add(-time.Second), until)
-	r.Trace = b.trace(r.struck.from, until)
+	r.Trace = b.trace(r.struck.from, slices.MaxFunc([]time.Time{until, r.struck.to}, time.Time.Compare))
+	r.Back = allBack(r)
 	if gap.Millis > 0 {
 		r.Trace = merge(r.Trace, r.struck.from, event{Where: "client", What: "last reply before the stall"}, gap.From)
 		r.Trace = merge(r.Trace, r.struck.from, event{Where: "client", What: "first reply after it"}, gap.End())

@@ -30,6 +30,8 @@ const (
 
 	reuse = 10 * time.Second // less than the time after which a mount gives an idle capability back
 
+	refreshLimit = 90 * time.Second
+
 	warmedAtOnce = 32
 	heapLimit    = 14 << 30
 )
@@ -53,7 +55,7 @@ func (b *bench) startSessions() error {
 	if err := b.Hosts["client"].Start(c); err != nil {
 		return err
 	}
-	b.refresh = func() error {
+	refresh := func() error {
 		_, err := fmt.Fprintln(ask)
 		if err == nil {
 			_, err = io.ReadFull(said, make([]byte, 1))
@@ -63,7 +65,14 @@ func (b *bench) startSessions() error {
 		}
 		return nil
 	}
-	return b.refresh()
+	b.refresh = func() error {
+		late := time.AfterFunc(refreshLimit, func() { _ = said.Close() })
+		if err := refresh(); late.Stop() {
+			return err
+		}
+		return fmt.Errorf("the further sessions have not listed their files within %v; is the machine idle?", refreshLimit)
+	}
+	return refresh()
 }
 
 // holdSessions opens the sessions, and warms them. For each line of its input they use their caches again, and it

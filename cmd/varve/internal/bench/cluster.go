@@ -50,6 +50,8 @@ func clusterCommand() *cobra.Command {
 	flags.StringVar(&f.program, "program", "varve", "path of varve on the hosts")
 	flags.StringVar(&f.Name, "name", host, "what this host is called in the table")
 	flags.StringSliceVar(&f.Parts, "part", nil, "measure only "+strings.Join(perf.ClusterParts, ", ")+" (default all)")
+	flags.StringSliceVar(&f.Mounts, "mounts", nil,
+		"DIR through other mounts on this host; adds a relay of small files, and the writes of collective MPI-IO")
 	flags.Var(&f.size, "size", "bytes that a host writes in one row at most")
 	flags.IntVar(&f.Files, "files", 20000, "small files that a host makes at most")
 	flags.IntVar(&f.Rounds, "rounds", 1, "how often all of it is measured; the medians count")
@@ -62,6 +64,7 @@ func clusterCommand() *cobra.Command {
 	_ = errors.Join(flags.MarkHidden("run"), flags.MarkHidden("rank"), c.MarkFlagRequired("dir"))
 	c.MarkFlagsMutuallyExclusive("json", "markdown")
 	c.MarkFlagsMutuallyExclusive("hosts", "of")
+	c.MarkFlagsMutuallyExclusive("hosts", "mounts")
 	return c
 }
 

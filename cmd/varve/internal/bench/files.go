@@ -32,6 +32,8 @@ func filesCommand() *cobra.Command {
 	c.Flags().Var(&size, "size", "bytes of the large file")
 	durationFlag(c, &o.Duration, "duration", 4*time.Second, "time of each row of random reads or writes")
 	c.Flags().IntVar(&o.Files, "files", 3000, "small files to make")
+	c.Flags().StringVar(&o.Remount, "remount", "",
+		"shell command that mounts the directory $1 anew, so that cold rows also begin without the mount's own caches")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.Flags().BoolVar(&asMarkdown, "markdown", false,
 		"print tables in Markdown whose ratios are the quotients of their columns")
