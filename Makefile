@@ -52,7 +52,7 @@ needs:
 
 # Pure packages, formats and simulations.
 QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
-           ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate ./fuse/internal/isize \
+           ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate ./fuse/internal/isize ./perf/figures \
            $(addsuffix /...,$(filter-out %/mirror %/moosefs,$(wildcard ./internal/*))) \
            $(addprefix ./internal/mirror/,stream extract pull) $(addprefix ./internal/moosefs/,metadata diff plan source verify)
 quick:
@@ -331,6 +331,16 @@ ARGS    ?=
 bench-hdd: build
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/harddisks ./perf/harddisks
 	bin/harddisks --varve $(BIN) $(ARGS)
+
+# Renews the marked sections of BENCHMARKS.md, the README's tables and the chart; as root, on an idle machine. It takes
+# about 20 minutes, 16 GB of memory and 30 GB in /var/tmp. PARTS chooses among ssd, mounts, hdd and failover, and ARGS adds
+# options to their commands. What an earlier part has rewritten does not make the version dirty.
+.PHONY: figures
+figures: export VERSION = $(shell packaging/version.sh :!BENCHMARKS.md :!README.md :!docs/figures.svg)
+figures: build
+	@packaging/needs.sh fusermount3 ip nft fio pgrep mkfs.xfs mfsmaster mfschunkserver mfsmount mfscli
+	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/ ./perf/figures ./perf/harddisks ./perf/takeover
+	bin/figures --args '$(ARGS)' $(if $(filter file,$(origin PARTS)),ssd mounts hdd failover,$(PARTS))
 
 # A mirror beside rsync between two clusters; as root. The script lists the settings for its sizes.
 .PHONY: bench-mirror

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Prints the version of this source as dpkg and rpm sort it: 1.2.0 for the tag v1.2.0, 1.2.0~rc1 for
 # v1.2.0-rc1, 1.2.0+5.gCOMMIT five commits later, and without any tag NEXT~gitTIME.gCOMMIT.
+# Uncommitted changes add .dirty; arguments are pathspecs for the files that count.
 set -euo pipefail
 next=0.6.0 # the first heading of CHANGELOG.md
 cd "$(dirname "$0")/.."
@@ -17,5 +18,5 @@ if [ -n "$tag" ]; then
 else
   version=$next~git$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=%cd).g$commit
 fi
-git diff --quiet HEAD -- || version+=.dirty
+git diff --quiet HEAD -- "$@" || version+=.dirty
 echo "$version"
