@@ -22,7 +22,7 @@ func benchMaster(b *testing.B) (*Master, *mount) {
 	b.Helper()
 	t := &testing.T{}
 	cfg := testConfig(t, b.TempDir())
-	cfg.SessionLease = 1 << 40
+	cfg.SessionLease, cfg.Light = 1<<40, false
 	m, err := Start(cfg)
 	if err != nil {
 		b.Fatal(err)

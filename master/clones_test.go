@@ -30,8 +30,14 @@ func equalCopies(t *testing.T, a, b *fakeChunkd) (n int) {
 // TestSnapshotOfDeadWriter: a mount has died while it wrote, and its copies differ. The snapshot waits until they are
 // equal, and so are the clones.
 func TestSnapshotOfDeadWriter(t *testing.T) {
+	t.Parallel()
 	slow(t)
-	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
+	cfg := testConfig(t, t.TempDir())
+	cfg.keepAttached = true
+	m, servers := cluster(t, cfg, 2)
+	servers[0].mu.Lock()
+	servers[0].fetched = "synced and more" // its copy may be repaired before it is cloned
+	servers[0].mu.Unlock()
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	dir := b.mkdir(inode.Root, "d").Ino
 	var e wire.EntryReply

@@ -53,6 +53,10 @@ type Config struct {
 	StripeMin       uint32        // for tests and simulations: bytes from which a chunk is coded; default 1 MiB
 	Disabled        optim.Set     // for simulations: optimisations that are off
 
+	// Light is for tests that start many masters in one process. Changelog files have 1 MiB, which also limits an
+	// entry, and a start forces no garbage collection.
+	Light bool
+
 	// TopologyFile names an mfstopology.cfg, or is empty. The leader loads it into a cluster that has never had a
 	// map of racks, and later reports a difference. ReadText reads it, and must be set with it.
 	TopologyFile string
@@ -66,6 +70,7 @@ type Config struct {
 	HistoryBytes int64         // most that the figures of the past take, in memory; default 16 MiB, which is enough for some dozens of disks
 	historyEvery time.Duration // between two times that they are saved and fetched; default: as they need it. For tests
 	clockSkew    time.Duration // of the wall clock at the start. For tests
+	keepAttached bool          // a connected session never expires. For tests with short leases on a busy machine
 
 	// UserName and GroupName name owners in the status, and must not block; "", or nil: the number stands for itself.
 	UserName, GroupName func(id uint32) string

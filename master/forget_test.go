@@ -74,6 +74,7 @@ func TestForget(t *testing.T) {
 // TestTooManyServers: what is one too many is refused with the remedy; those that
 // are known come and go as before.
 func TestTooManyServers(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	s := newChunkd(t, m, 1)
@@ -82,9 +83,9 @@ func TestTooManyServers(t *testing.T) {
 		return s.conn.Call(t.Context(), &wire.Register{Server: id, Addr: addr}, nil, &wire.RegisterReply{})
 	}
 	var group sync.WaitGroup
-	for first := range chunk.Server(8) {
+	for first := range chunk.Server(64) {
 		group.Go(func() {
-			for id := first + 2; id <= placement.MaxServers; id += 8 {
+			for id := first + 2; id <= placement.MaxServers; id += 64 {
 				if err := register(id); err != nil {
 					t.Errorf("server %d: %v", id, err)
 				}

@@ -315,10 +315,11 @@ func TestLaggingStandby(t *testing.T) {
 // TestMetaloggerOnSmallDisk: a metalogger whose disk does not hold what it was asked to
 // keep lets go of the oldest, and votes on.
 func TestMetaloggerOnSmallDisk(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("a small file system is mounted; needs root")
 	}
-	c := newTrio(t, func(cfg *Config) { cfg.Sync = "quorum" })
+	c := newTrio(t, func(cfg *Config) { cfg.Sync, cfg.keepAttached = "quorum", true })
 	lead := c.leader()
 	a := newMount(t, lead).keepAlive()
 	c.level()

@@ -34,7 +34,7 @@ func testConfig(t *testing.T, dir string) Config {
 		level = slog.LevelDebug
 	}
 	return Config{
-		Dir: dir, Key: testKey, Name: "test", Version: "test",
+		Dir: dir, Key: testKey, Name: "test", Version: "test", Light: true,
 		ClientAddr: "127.0.0.1:0", ServerAddr: "127.0.0.1:0",
 		SessionLease: 2 * time.Second, SessionKeep: 4 * time.Second,
 		RepairDelay: 200 * time.Millisecond, ServerWait: 3 * time.Second, Beat: 100 * time.Millisecond,
@@ -422,6 +422,7 @@ type fakeChunkd struct {
 	pid    uint32
 
 	instead []wire.Disk // of its own disk
+	fetched string      // the bytes of each copy that it is ordered to replicate
 }
 
 // newChunkd makes a chunkserver and registers it.
@@ -640,7 +641,7 @@ func (s *fakeChunkd) obey(m wire.Message) (wire.Message, error) {
 		}
 		c.version = m.Version
 	case *wire.Replicate:
-		s.copies[m.Loc.Chunk] = &fakeCopy{version: m.Version}
+		s.copies[m.Loc.Chunk] = &fakeCopy{version: m.Version, bytes: s.fetched}
 		if m.NameDisk {
 			return &wire.DiskOfReply{}, nil
 		}

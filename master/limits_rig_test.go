@@ -70,6 +70,7 @@ type tenantMount struct {
 
 func newLimitRig(t *testing.T) *limitRig {
 	x := &limitRig{trio: newTrio(t, func(c *Config) {
+		c.Light = false
 		c.SessionLease, c.SessionKeep, c.TrashTime, c.Beat = time.Hour, time.Hour, time.Hour, time.Minute
 		c.Log = slog.New(slog.DiscardHandler)
 	})}

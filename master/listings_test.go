@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -58,9 +59,15 @@ func TestMissingWhileLoading(t *testing.T) {
 	t.Parallel()
 	m, _ := cluster(t, testConfig(t, t.TempDir()), 2)
 	a := newMount(t, m).keepAlive()
-	for i := range chunks.ScanStep + 1 {
-		a.create(fmt.Sprint("f", i))
+	const atOnce = 64
+	for first := 0; first < chunks.ScanStep; first += atOnce {
+		var group sync.WaitGroup
+		for i := range atOnce {
+			group.Go(func() { a.create(fmt.Sprint("f", first+i)) })
+		}
+		group.Wait()
 	}
+	a.create(fmt.Sprint("f", chunks.ScanStep))
 	var step listing.Job[wire.MissingList]
 	var list *wire.MissingList
 	var err error

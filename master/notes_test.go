@@ -39,6 +39,7 @@ func (mt *mount) wantSize(what string, ino inode.Ino, size uint64, mtime int64) 
 // TestSyncedSizeOfADeadWriter: what a mount has told the chunkservers alone comes into the
 // changelog when it is gone, and nobody sees the file without. The bytes behind the end that the changelog knew count.
 func TestSyncedSizeOfADeadWriter(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	for name, ask := range map[string]func(b *mount, ino inode.Ino) inode.Attr{
 		"getattr": func(b *mount, ino inode.Ino) inode.Attr { return b.getattr(ino).Attr },
@@ -81,6 +82,7 @@ func TestSyncedSizeOfADeadWriter(t *testing.T) {
 // TestSyncedSizeKeepsAllChunks: the note is beside the last chunk, and the one before must not go for lying
 // behind the end that the changelog knew.
 func TestSyncedSizeKeepsAllChunks(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -198,6 +200,7 @@ func TestCutIsNotUndone(t *testing.T) {
 func TestNotesOfFewerCopies(t *testing.T) {
 	slow(t)
 	cfg := shortLease(t)
+	cfg.SessionKeep = time.Minute // b may be late
 	cfg.ServerWait = 500 * time.Millisecond
 	m, servers := cluster(t, cfg, 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -263,6 +266,7 @@ func TestNotesOfALivingWriter(t *testing.T) {
 
 // TestNewestNoteCounts: the copies differ, since the writer died in the middle of an fsync.
 func TestNewestNoteCounts(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -280,6 +284,7 @@ func TestNewestNoteCounts(t *testing.T) {
 // TestCommitBehindANote: what the changelog has got later is not undone, also where it was
 // on its way when the writer died.
 func TestCommitBehindANote(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -292,6 +297,7 @@ func TestCommitBehindANote(t *testing.T) {
 
 // TestNoteOutlivesAFailedCopy: the version is raised under the lease.
 func TestNoteOutlivesAFailedCopy(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -306,6 +312,7 @@ func TestNoteOutlivesAFailedCopy(t *testing.T) {
 // TestNotesWhenVersionsAreLeftOut: the first order to raise the copies fails, so that they get a version that is not the
 // next one. A note of the lease goes along, one of an earlier lease does not.
 func TestNotesWhenVersionsAreLeftOut(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	for name, size := range map[string]uint64{"of this lease": 6, "of an earlier one": 2} {
 		t.Run(name, func(t *testing.T) {

@@ -69,10 +69,9 @@ func TestTmpfile(t *testing.T) {
 }
 
 func TestSessionDeathFreesItsOrphans(t *testing.T) {
+	t.Parallel()
 	slow(t)
-	cfg := testConfig(t, t.TempDir())
-	cfg.SessionLease, cfg.SessionKeep = 200*time.Millisecond, 400*time.Millisecond
-	m := startMaster(t, cfg)
+	m := startMaster(t, shortLease(t))
 	a, b := newMount(t, m).keepAlive(), newMount(t, m)
 	f := a.mkfile(inode.Root, "f")
 	b.getattr(f.Ino)
@@ -90,9 +89,10 @@ func TestSessionDeathFreesItsOrphans(t *testing.T) {
 }
 
 func TestOrphanOfALostMountIsKeptForIt(t *testing.T) {
+	t.Parallel()
 	slow(t)
-	cfg := testConfig(t, t.TempDir())
-	cfg.SessionLease, cfg.SessionKeep = 300*time.Millisecond, 20*time.Second
+	cfg := shortLease(t)
+	cfg.SessionKeep = time.Hour
 	m := startMaster(t, cfg)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m)
 	f, g := a.mkfile(inode.Root, "f"), a.mkfile(inode.Root, "g")

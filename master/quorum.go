@@ -23,6 +23,9 @@ func (m *Master) join(meta image.Meta) (err error) {
 		Dir: filepath.Join(cfg.Dir, logDir), ID: cfg.ID, Applied: meta.Index, AppliedTerm: meta.Term,
 		SyncMode: cfg.Sync, Log: cfg.Log, Metrics: cfg.Metrics,
 	}
+	if cfg.Light {
+		jc.FileSize = 1 << 20
+	}
 	if len(cfg.Peers) > 0 {
 		for id := range cfg.Peers {
 			jc.Peers = append(jc.Peers, id)

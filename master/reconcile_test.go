@@ -13,10 +13,12 @@ import (
 func shortLease(t *testing.T) Config {
 	cfg := testConfig(t, t.TempDir())
 	cfg.SessionLease, cfg.SessionKeep = 300*time.Millisecond, 600*time.Millisecond
+	cfg.keepAttached = true
 	return cfg
 }
 
 func TestDeadWritersChunkIsReconciled(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -44,6 +46,7 @@ func TestDeadWritersChunkIsReconciled(t *testing.T) {
 // TestNothingComesBackWithAGrowingFile: bytes that a dead mount wrote behind the end of a file
 // and did not commit are no part of it, also when somebody makes it longer at once.
 func TestNothingComesBackWithAGrowingFile(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -93,6 +96,7 @@ func TestReconcileChoosesTheCopyThatHasMost(t *testing.T) {
 }
 
 func TestEqualCopiesAreBothKept(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
@@ -186,6 +190,7 @@ func TestWithdrawnWriterThatKeepsALease(t *testing.T) {
 // TestLostTailFirst: what a dead writer has put behind the end of a file is not part of it. Nobody gets W, and could make
 // the file longer, before it is cut off.
 func TestLostTailFirst(t *testing.T) {
+	t.Parallel()
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()

@@ -146,10 +146,10 @@ func TestToolsWaitForMounts(t *testing.T) {
 }
 
 func TestGraceEndsWithTheLease(t *testing.T) {
+	t.Parallel()
 	slow(t)
-	dir := t.TempDir()
-	cfg := testConfig(t, dir)
-	cfg.SessionLease = 400 * time.Millisecond
+	cfg := shortLease(t)
+	cfg.SessionKeep = time.Hour
 	m := startMaster(t, cfg)
 	a, b := newMount(t, m), newMount(t, m)
 	f := a.mkfile(inode.Root, "f")

@@ -167,17 +167,26 @@ func TestAcquireIsAnsweredWhenItsMountIsAsked(t *testing.T) {
 func TestExpiredSessionBlocksNobodyForLong(t *testing.T) {
 	slow(t)
 	cfg := testConfig(t, t.TempDir())
-	cfg.SessionLease = 300 * time.Millisecond
+	cfg.SessionLease, cfg.SessionKeep = time.Hour, 0
 	m := startMaster(t, cfg)
 	a, b := newMount(t, m).keepAlive(), newMount(t, m) // b never pings
 	f := a.mkfile(inode.Root, "f")
 	b.getattr(f.Ino)
 	b.lookup(inode.Root, "f")
 	b.set(func() { b.hold = true })
+	silentFor := func(d time.Duration) {
+		onLoop(m, func(l *loop) {
+			l.sessions[b.session.Session].seen = l.now.Add(-d)
+		})
+	}
+	change := a.start(&wire.SetAttr{Ino: f.Ino, Valid: wire.SetMode, Mode: 0o600}, &wire.AttrReply{})
+	silentFor(cfg.SessionLease * 9 / 10)
+	onLoop(m, (*loop).checkSessions)
+	waits(t, "a change within the silent mount's lease", change)
+	silentFor(cfg.SessionLease)
 	begun := time.Now()
-	var r wire.AttrReply
-	a.must(&wire.SetAttr{Ino: f.Ino, Valid: wire.SetMode, Mode: 0o600}, &r)
-	if took := time.Since(begun); took < 200*time.Millisecond || took > latency.Bound(3*time.Second) {
+	comes(t, "the change", change)
+	if took := time.Since(begun); took > latency.Bound(3*time.Second) {
 		t.Fatalf("a silent mount held a change up for %v", took)
 	}
 	<-b.conn.Done()

@@ -403,7 +403,7 @@ func (l *loop) checkSessions() {
 			}
 			// A living connection proves that the process lives, but rights end
 			// when it has not pinged: the mount itself counts from its last ping.
-			if silent > l.cfg.SessionLease {
+			if silent > l.cfg.SessionLease && !l.cfg.keepAttached {
 				s.conn.Close()
 				l.detach(s.conn)
 				l.logExpiry(s)

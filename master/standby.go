@@ -37,7 +37,9 @@ func (l *loop) caughtUp() {
 		l.catchUp = nil
 		l.cfg.Keys.SetChain(l.keyChange().Chain)
 		l.published.started.Store(true)
-		go debug.FreeOSMemory() // what reading image and changelog took is not needed again
+		if !l.cfg.Light {
+			go debug.FreeOSMemory() // what reading image and changelog took is not needed again
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 func largeCluster(b *testing.B) *Master {
 	b.Helper()
 	cfg := testConfig(&testing.T{}, b.TempDir())
-	cfg.SessionLease = 1 << 40
+	cfg.SessionLease, cfg.Light = 1<<40, false
 	m, err := Start(cfg)
 	if err != nil {
 		b.Fatal(err)

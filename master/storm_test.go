@@ -163,7 +163,7 @@ func testStorm(t *testing.T, seed uint64) {
 		for g := range 3 {
 			rng := rand.New(rand.NewPCG(seed, uint64(i*10+g)))
 			wg.Go(func() {
-				for time.Now().Before(end) && !t.Failed() {
+				for step := 0; (step < 200 || time.Now().Before(end)) && !t.Failed(); step++ {
 					switch p := rng.IntN(100); {
 					case p < 10:
 						stormChange(c, files, acked, rng)

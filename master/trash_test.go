@@ -147,9 +147,10 @@ func TestLongestTrashTime(t *testing.T) {
 
 // TestMoveOutOfTrashNeedsQuota: all owners in a directory need room, however large it is, but not for what stays.
 func TestMoveOutOfTrashNeedsQuota(t *testing.T) {
+	t.Parallel()
 	const files = trashkeeper.StepsPerTurn + 1
 	cfg := testConfig(t, t.TempDir())
-	cfg.TrashTime = time.Hour
+	cfg.TrashTime, cfg.keepAttached = time.Hour, true
 	a := quotaMount(t, startMaster(t, cfg))
 	d := a.mkdir(inode.Root, "d").Ino
 	all := func(call func(name string) <-chan error) {

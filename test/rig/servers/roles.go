@@ -92,7 +92,7 @@ func (r *masterRole) start(log *slog.Logger) (*master.Master, error) {
 		Dir: r.Dir, Key: []byte(Key), ClientAddr: r.ClientAddr, ServerAddr: r.ServerAddr, Name: "m1", Log: log,
 		SessionLease: r.SessionLease, SessionKeep: r.SessionKeep, Capabilities: r.Capabilities,
 		RepairDelay: r.RepairDelay, TrashTime: r.Trash,
-		Beat: beat, StripeDelay: r.StripeDelay,
+		Beat: beat, StripeDelay: r.StripeDelay, Light: r.Light,
 	})
 }
 
@@ -119,6 +119,9 @@ func (r *serverRole) start(log *slog.Logger) (*chunkd.Server, error) {
 	cfg := chunkd.Config{
 		Dirs: r.Dirs, Key: []byte(Key), DataAddr: r.Addr, Masters: []string{r.Master}, Log: log, Limit: r.Limit,
 		Backend: r.Backend, SegmentSize: 4 << 20, ContainerSegments: 4, Beat: beat,
+	}
+	if r.Light {
+		cfg.SegmentSize = 1 << 20
 	}
 	if r.Tune != nil {
 		r.Tune(&cfg)

@@ -34,6 +34,7 @@ type Options struct {
 	Goal    uint8  // of the root directory; default 2, or 1 with one server
 	Limit   uint64 // bytes of each disk; default 2 GiB
 	Backend string // as in chunkd.Config
+	Light   bool   // as in master.Config, and segments of 1 MiB: a new disk reserves 16 of them
 
 	SessionLease time.Duration // default 5 s
 	SessionKeep  time.Duration // as in master.Config
