@@ -79,7 +79,7 @@ func newLeased(t testing.TB, n int, killable bool, tune func(*chunkd.Config), le
 	t.Helper()
 	c := &cluster{servers.Start(t, servers.Options{
 		Servers: n, Goal: 2, Limit: 1 << 30, Backend: "posix", SessionLease: lease, SessionKeep: 10 * time.Minute,
-		LocalMaster: true, LocalServers: !killable, Tune: tune,
+		LocalMaster: true, LocalServers: !killable, Tune: tune, Light: true,
 	}), t}
 	c.awaitRegistered()
 	return c

@@ -5,12 +5,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"runtime/pprof"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/test/seeds"
 )
@@ -25,40 +22,13 @@ func testCutsAndKills(t *testing.T, seed uint64) {
 	}
 	cl := startCluster(t, 3, true)
 	a := cl.connect(nil)
-	length := 5 * time.Second
-	if s, err := strconv.Atoi(os.Getenv("VARVE_CUTS")); err == nil {
-		length = time.Duration(s) * time.Second
+	plan := stormPlan{seed: seed, workers: 4, rounds: seeds.Count(6, 30), steps: 3, disturb: cl.bounce}
+	if n, err := strconv.Atoi(os.Getenv("VARVE_CUTS")); err == nil {
+		plan.rounds = 3 * n // about n seconds
 	}
-	end := time.Now().Add(length)
-	var steps atomic.Int64
-	watch := time.AfterFunc(length+40*time.Second, func() {
-		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 2)
-		panic("it does not end")
-	})
-	defer watch.Stop()
-	var wg sync.WaitGroup
-	for k := range 4 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			rnd := rand.New(rand.NewPCG(seed, uint64(k)))
-			for i := 0; time.Now().Before(end); i++ {
-				if err := cutAndWrite(t, a, rnd, fmt.Sprintf("f%d-%d", k, i)); err != nil {
-					t.Error(err)
-					return
-				}
-				steps.Add(1)
-			}
-		}()
-	}
-	for i := 0; time.Now().Before(end); i++ {
-		d := cl.Servers[i%3]
-		d.Kill()
-		d.Start()
-		time.Sleep(300 * time.Millisecond) // the pace of the kills; nothing waits for it
-	}
-	wg.Wait()
-	t.Logf("%d files", steps.Load())
+	var files atomic.Int64
+	plan.run(t, func(_ int, rnd *rand.Rand) error { return cutAndWrite(t, a, rnd, fmt.Sprint("f", files.Add(1))) })
+	t.Logf("%d files", files.Load())
 }
 
 // cutAndWrite does random things to one file and compares it with a model.

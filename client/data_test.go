@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -20,10 +21,7 @@ func pattern(n int, seed uint64) []byte {
 	r := rand.New(rand.NewPCG(seed, 7))
 	p := make([]byte, n)
 	for i := 0; i+8 <= n; i += 8 {
-		v := r.Uint64()
-		for j := range 8 {
-			p[i+j] = byte(v >> (8 * j))
-		}
+		binary.LittleEndian.PutUint64(p[i:], r.Uint64())
 	}
 	return p
 }
@@ -139,7 +137,7 @@ func (m *model) write(p []byte, off int) {
 
 func (m *model) truncate(n int) {
 	if n <= len(m.b) {
-		m.b = m.b[:n:n]
+		m.b = m.b[:n]
 		return
 	}
 	m.b = append(m.b, make([]byte, n-len(m.b))...)
@@ -165,7 +163,7 @@ func TestTwoClients(t *testing.T) {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
-			twoClients(t, clients, fmt.Sprintf("f%d", file), uint64(file), steps)
+			twoClients(t, clients, fmt.Sprintf("f%d", file), uint64(file), steps, func(int) {})
 		}()
 	}
 	wg.Wait()
@@ -182,7 +180,7 @@ type pair struct {
 
 const pairSpan = 3 << 20
 
-func twoClients(t *testing.T, clients []*Client, name string, seed uint64, steps int) {
+func twoClients(t *testing.T, clients []*Client, name string, seed uint64, steps int, before func(step int)) {
 	p := &pair{clients: clients, rnd: rand.New(rand.NewPCG(seed, 99))}
 	p.files = []*File{create(t, clients[0], name), nil}
 	p.files[1] = open(t, clients[1], name)
@@ -198,6 +196,7 @@ func twoClients(t *testing.T, clients []*Client, name string, seed uint64, steps
 		}
 	}
 	for step := range steps {
+		before(step)
 		who := p.rnd.IntN(2)
 		if p.rnd.IntN(4) > 0 {
 			who = step / 20 % 2

@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -461,19 +462,21 @@ func TestConnectionIsLost(t *testing.T) {
 	d := mkdir(t, a, a.Root(), "d")
 	stop := make(chan struct{})
 	cutter := make(chan struct{})
+	var cuts atomic.Int64 // during this file; each doubles the pause, or a slow machine would never finish a handshake
 	go func() {
 		defer close(cutter)
 		for {
 			select {
 			case <-stop:
 				return
-			case <-time.After(20 * time.Millisecond):
+			case <-time.After(20 * time.Millisecond << (cuts.Add(1) - 1)):
 				p.part(false)
 			}
 		}
 	}()
 	const files = 150
 	for i := range files {
+		cuts.Store(0)
 		_, f, err := a.Create(bg, wire.Make{Parent: d, Name: fmt.Sprint(i), Mode: 0o644}, syscall.O_RDWR|syscall.O_EXCL)
 		if err != nil {
 			t.Fatalf("file %d: %v", i, err) // Exists: a request was carried out twice
@@ -524,20 +527,18 @@ func TestTwoClientsAndKills(t *testing.T) {
 	}
 	cl := startCluster(t, 3, true)
 	clients := []*Client{cl.connect(nil), cl.connect(nil)}
-	done := make(chan struct{})
+	const stepsPerKill = 80
+	kills := make(chan int)
 	go func() {
-		defer close(done)
-		twoClients(t, clients, "x", 0, 1200)
+		defer close(kills)
+		twoClients(t, clients, "x", 0, seeds.Count(10, 40)*stepsPerKill, func(step int) {
+			if step%stepsPerKill == stepsPerKill/2 {
+				kills <- step / stepsPerKill
+			}
+		})
 	}()
-	for i := 0; ; i++ {
-		select {
-		case <-done:
-			return
-		case <-time.After(150 * time.Millisecond):
-		}
-		d := cl.Servers[i%len(cl.Servers)]
-		d.Kill()
-		d.Start()
+	for i := range kills {
+		cl.bounce(i)
 	}
 }
 

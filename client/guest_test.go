@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -135,7 +136,8 @@ func TestReadRenewsTheTokenOfALease(t *testing.T) {
 
 // A mount that does not hear the master is locked out by the chunkservers, also by one that has restarted.
 func TestChunkserversLockOut(t *testing.T) {
-	c := startCluster(t, 1, false)
+	t.Parallel()
+	c := newLeased(t, 1, false, nil, time.Hour) // after its lease a mount reads nothing without the master
 	file, p, d := c.credentialFor("a"), startProxy(t, c.ClientAddr), c.Servers[0]
 	writeSynced(t, create(t, c.confined(file, nil), "f"), pattern(100, 1), 0)
 	viaProxy := func(cfg *Config) { cfg.Masters = []string{p.ln.Addr().String()} }
@@ -155,7 +157,7 @@ func TestChunkserversLockOut(t *testing.T) {
 	}
 	eventually(t, "the connection is closed", func() bool { return conn.Err() != nil })
 	t.Logf("closed %v after the command began", time.Since(began))
-	ctx, cancel := contextFor(10 * time.Second)
+	ctx, cancel := contextFor(latency.Bound(10 * time.Second))
 	defer cancel()
 	if _, err := f.ReadAt(ctx, make([]byte, 100), 0); status.CodeOf(err) != status.LockedOut {
 		t.Errorf("read: %v", err)

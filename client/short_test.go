@@ -138,7 +138,7 @@ func testShortCoherence(t *testing.T, seed uint64) {
 	const most = 6 << 20
 	var model []byte // from base on
 	full := func(f *File, off, n int) []byte { return read(t, f, int64(base+off), n) }
-	for round := range 400 {
+	for round := range seeds.Count(200, 400) {
 		who := rng.IntN(2)
 		f, c := files[who], clients[who]
 		off := rng.IntN(most)

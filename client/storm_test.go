@@ -8,12 +8,15 @@ import (
 	"os"
 	"runtime/pprof"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -29,7 +32,7 @@ func nap() { time.Sleep(time.Duration(rand.IntN(2000)) * time.Microsecond) }
 // TestStorm lets several goroutines of two clients do everything at once in one
 // directory. Whatever happens, every call must come back and no error may be
 // one that the others' doings don't explain.
-func TestStorm(t *testing.T) { storm(t, startCluster(t, 3, false), func() {}) }
+func TestStorm(t *testing.T) { storm(t, startCluster(t, 3, false), func(int) {}) }
 
 // TestStormOfKills is TestStorm while chunkservers are killed and come back, one
 // at a time. Nothing that is written may be lost.
@@ -38,52 +41,72 @@ func TestStormOfKills(t *testing.T) {
 		t.Skip("starts processes; not with -short")
 	}
 	cl := startCluster(t, 3, true)
-	next := 0
-	storm(t, cl, func() {
-		d := cl.Servers[next%len(cl.Servers)]
-		next++
-		d.Kill()
-		d.Start()
-	})
+	storm(t, cl, cl.bounce)
 }
 
-// storm runs until its time is over; disturb is called again and again meanwhile.
-func storm(t *testing.T, cl *cluster, disturb func()) {
+// bounce kills a chunkserver, the next one in each round, and starts it again.
+func (c *cluster) bounce(round int) {
+	d := c.Servers[round%len(c.Servers)]
+	d.Kill()
+	d.Start()
+}
+
+// stormPlan measures a storm in steps, so that a slow machine does no fewer than a fast one.
+type stormPlan struct {
+	seed    uint64
+	workers int
+	rounds  int
+	steps   int             // of all workers together in each round, at least
+	disturb func(round int) // ends a round, while the workers go on
+}
+
+func (p stormPlan) run(t *testing.T, step func(worker int, rnd *rand.Rand) error) {
+	var wg sync.WaitGroup
+	var steps atomic.Int64
+	var over atomic.Bool
+	defer wg.Wait()
+	defer over.Store(true)
+	for worker := range p.workers {
+		wg.Go(func() {
+			limit := latency.Bound(40 * time.Second)
+			watch := time.AfterFunc(limit, func() {
+				_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 2)
+				panic("a step of the storm does not end: something waits in a circle")
+			})
+			defer watch.Stop()
+			for rnd := rand.New(rand.NewPCG(p.seed, uint64(worker))); !over.Load() && !t.Failed(); steps.Add(1) {
+				watch.Reset(limit)
+				if err := step(worker, rnd); err != nil {
+					t.Errorf("worker %d: %v", worker, err)
+				}
+			}
+		})
+	}
+	for round := range p.rounds {
+		for goal := steps.Load() + int64(p.steps); steps.Load() < goal && !t.Failed(); {
+			time.Sleep(20 * time.Millisecond)
+		}
+		p.disturb(round)
+	}
+}
+
+func storm(t *testing.T, cl *cluster, disturb func(round int)) {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})) // says why bytes are lost
 	clients := []*Client{
 		cl.connect(func(c *Config) { c.Notify, c.Log = sleepyKernel{}, log }),
 		cl.connect(func(c *Config) { c.Notify, c.Log = sleepyKernel{}, log; c.WriteBuffer = 4 << 20; c.Inodes = 16 }),
 	}
 	d := mkdir(t, clients[0], clients[0].Root(), "d")
-	length := 4 * time.Second
+	plan := stormPlan{seed: 5, workers: 8, rounds: seeds.Count(6, 30), steps: 160, disturb: disturb}
 	if testing.Short() {
-		length = time.Second
+		plan.rounds = 2
 	}
-	end := time.Now().Add(length)
-	watch := time.AfterFunc(length+40*time.Second, func() {
-		pprof.Lookup("goroutine").WriteTo(os.Stderr, 2)
-		panic("the storm does not end: something waits in a circle")
+	plan.run(t, func(worker int, rnd *rand.Rand) error {
+		if err := stormStep(clients[worker%2], rnd, d); !expected(err) {
+			return err
+		}
+		return nil
 	})
-	defer watch.Stop()
-	var wg sync.WaitGroup
-	for w := range 8 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			rnd := rand.New(rand.NewPCG(uint64(w), 5))
-			for time.Now().Before(end) {
-				if err := stormStep(clients[w%2], rnd, d); err != nil && !expected(err) {
-					t.Errorf("worker %d: %v", w, err)
-					return
-				}
-			}
-		}()
-	}
-	for time.Now().Before(end) {
-		disturb()
-		time.Sleep(200 * time.Millisecond) // the pace of the disturbance; nothing waits for it
-	}
-	wg.Wait()
 	for i, c := range clients {
 		list(t, c, d)
 		if n := c.met.lost.Get(); n != 0 {
