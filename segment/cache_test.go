@@ -85,6 +85,7 @@ func (w *world) spoilMaps() {
 // TestMapsAreRebuilt damages all maps again and again in random histories, some with failing writes: they are made again
 // from the log, and no chunk suffers.
 func TestMapsAreRebuilt(t *testing.T) {
+	t.Parallel()
 	runs, rebuilt := 12, uint64(0)
 	if testing.Short() {
 		runs = 4

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
 	"log/slog"
 	"maps"
 	"os"
@@ -16,6 +18,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/engine/posix"
+	"github.com/varvefs/varve/test/process"
 )
 
 // dirSum sums up all files of a directory.
@@ -27,11 +30,16 @@ func dirSum(t *testing.T, dir string) map[string]uint32 {
 	}
 	sums := make(map[string]uint32)
 	for _, name := range names {
-		b, err := os.ReadFile(name)
+		f, err := os.Open(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		sums[name] = chunk.Sum(b)
+		sum := crc32.NewIEEE()
+		_, err = io.Copy(sum, f)
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		sums[name] = sum.Sum32()
 	}
 	return sums
 }
@@ -131,6 +139,7 @@ func TestOfflineDevice(t *testing.T) {
 		if os.Getuid() != 0 {
 			t.Skip("making a loop device needs root")
 		}
+		process.Need(t, "losetup")
 		under := testDevice(t)
 		out, err := exec.Command("losetup", "--find", "--show", under).CombinedOutput()
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 func (m *sample) write(s *Store, off uint32, data []byte) {
@@ -316,7 +317,7 @@ func TestCloneWhileWritten(t *testing.T) {
 func TestCloneBusy(t *testing.T) {
 	d := sim.New(sim.Config{Seed: 1})
 	s := mustOpen(t, smallConfig(d))
-	rounds := 60
+	rounds := seeds.Count(20, 60)
 	if testing.Short() {
 		rounds = 15
 	}

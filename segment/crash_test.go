@@ -16,7 +16,7 @@ import (
 // at any moment, tears at any sector, and cuts during recovery.
 func TestCrashAtRandom(t *testing.T) {
 	t.Parallel()
-	runs, steps := seeds.Count(12, 30), 500
+	runs, steps := seeds.Count(10, 30), seeds.Count(300, 500)
 	if testing.Short() {
 		runs, steps = 5, 300
 	}

@@ -10,6 +10,7 @@ import (
 // TestCreateRestarts cuts the power at every moment of the making of a store. What is left
 // is a store, or can be made one; it is never refused.
 func TestCreateRestarts(t *testing.T) {
+	t.Parallel()
 	d := sim.New(sim.Config{Seed: 3, Mode: sim.Manual, Grain: 512})
 	crashes, unmade := 0, 0
 	explore := func() {

@@ -246,13 +246,13 @@ func (w *world) after(t testing.TB, name string, seed uint64) *world {
 // sequence is done twice: with a disk that ends nothing before it must, so that much is
 // in flight, and with one that ends everything at once.
 //
-// A soak does all of the longest sequences, and the usual run every fifth. They take turns with the variants, the empty
+// A soak does all of the longest sequences, and the usual run every 23rd. They take turns with the variants, the empty
 // store more often, and most moments see a choice of the subsets only; with VARVE_TORTURE set all of
 // them do all, as far as they come in its time. VARVE_PIECE=2/12 does the third of 12 parts of
 // the longest sequences, with all variants and some subsets of each kind, however long it takes.
 func TestCrashEverywhere(t *testing.T) {
-	most := []int{64, 1, 1} // subsets of each kind, by length
-	stride := seeds.Count(5, 1)
+	most := []int{seeds.Count(32, 64), 1, 1} // subsets of each kind, by length
+	stride := seeds.Count(23, 1)
 	turns := [...]int{0, 2, 0, 2, 0, 2, 1, 3}
 	switch {
 	case testing.Short():

@@ -17,7 +17,7 @@ import (
 // that was acknowledged may be lost: frames are written again elsewhere.
 func TestWriteErrors(t *testing.T) {
 	t.Parallel()
-	runs, steps := 30, 400
+	runs, steps := seeds.Count(10, 30), 400
 	if testing.Short() {
 		runs = 4
 	}

@@ -172,7 +172,7 @@ func together(t *testing.T, s *Store, base chunk.ID, seed uint64, end time.Time)
 	rnd := rand.New(rand.NewPCG(seed, 5))
 	const size = 100 << 10
 	model := make(map[chunk.ID][]byte)
-	for n := uint64(0); time.Now().Before(end) && !t.Failed(); n++ {
+	for n := uint64(0); (n < 100 || time.Now().Before(end)) && !t.Failed(); n++ {
 		id := base + chunk.ID(rnd.IntN(4))
 		off := rnd.IntN(size - 1)
 		data := fill(8+rnd.IntN(min(size-off, 1<<(4+rnd.IntN(13)))), n<<8|seed)

@@ -51,6 +51,7 @@ func (w *world) checkMaps(fixed map[chunk.ID][]Range) {
 // The stripe shows through the holes of an overlay. So holes stay exact to the byte, and stored zeros stay data, through
 // imports, clones, merging, cleaning, crashes, and the rebuilding of maps.
 func TestHolesAreExact(t *testing.T) {
+	t.Parallel()
 	const zeros = chunk.ID(50)
 	fixed := map[chunk.ID][]Range{zeros: {{1, 700}, {702, 1}, {blockSize, 2 * blockSize}}}
 	var merged, rebuilt uint64

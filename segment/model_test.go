@@ -40,6 +40,9 @@ const modelSize = 40 << 10 // bytes of a chunk that the model looks at
 // unread fills a buffer before a read, so that bytes which the read leaves out are noticed.
 var unread = bytes.Repeat([]byte{0xee}, modelSize)
 
+// spoilt fills a room that is given back.
+var spoilt = bytes.Repeat([]byte{0xdb}, blockSize)
+
 type state struct {
 	exists  bool
 	version chunk.Version
@@ -243,8 +246,8 @@ func lend(w Write) Write {
 		if room == nil {
 			panic("BUG: a room is given back twice")
 		}
-		for i := range room {
-			room[i] = 0xdb
+		for rest := room; len(rest) > 0; {
+			rest = rest[copy(rest, spoilt):]
 		}
 		room = nil
 	}

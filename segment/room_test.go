@@ -15,6 +15,8 @@ import (
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestHostIsFull lets the host refuse writes for want of space, as one that copies on write
@@ -22,7 +24,7 @@ import (
 // nothing that was acknowledged.
 func TestHostIsFull(t *testing.T) {
 	t.Parallel()
-	runs, steps := 10, 400
+	runs, steps := seeds.Count(5, 10), 400
 	if testing.Short() {
 		runs = 4
 	}
@@ -153,6 +155,10 @@ func TestOpenWhileFull(t *testing.T) {
 // mountImage makes a file system of the given kind in a file in memory and returns where it is
 // mounted.
 func mountImage(t *testing.T, size int64, mkfs ...string) string {
+	if os.Geteuid() != 0 {
+		t.Skip("mounting needs root")
+	}
+	process.Need(t, mkfs[0], "mount")
 	dir, err := os.MkdirTemp("/dev/shm", "varve-test-")
 	if err != nil {
 		t.Skip(err)
@@ -162,10 +168,11 @@ func mountImage(t *testing.T, size int64, mkfs ...string) string {
 	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, size), os.Mkdir(at, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{append(mkfs, image), {"mount", "-o", "loop", image, at}} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("%v: %v: %s", args, err, out)
-		}
+	if out, err := exec.Command(mkfs[0], append(mkfs[1:], image)...).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v: %s", mkfs, err, out)
+	}
+	if out, err := exec.Command("mount", "-o", "loop", image, at).CombinedOutput(); err != nil {
+		t.Skipf("the kernel does not mount it: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
 		if out, err := exec.Command("umount", at).CombinedOutput(); err != nil {
@@ -177,6 +184,7 @@ func mountImage(t *testing.T, size int64, mkfs ...string) string {
 
 // TestBtrfs fills a store on btrfs, deletes half, and writes again, several times.
 func TestBtrfs(t *testing.T) {
+	t.Parallel()
 	at := mountImage(t, 256<<20, "mkfs.btrfs", "-q")
 	d, err := open.Open(at, open.POSIX, testLog)
 	if err != nil {

@@ -95,6 +95,7 @@ func TestScrubFindsFlips(t *testing.T) {
 // TestScrubFindsWrongWrites lets one write be lost, or go astray, that the disk says it has
 // done. A pass finds all that it has cost.
 func TestScrubFindsWrongWrites(t *testing.T) {
+	t.Parallel()
 	found := 0
 	for run := range 60 {
 		w := newWorld(t, "wrong writes", uint64(run), blockSize)

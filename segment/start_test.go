@@ -73,6 +73,7 @@ func (w *world) readsAtStart() int {
 // TestStartReadsTheTail: a start does not look at more segments because more is stored, or because more are free; and
 // a checkpoint after a small change is small.
 func TestStartReadsTheTail(t *testing.T) {
+	t.Parallel()
 	w := largeWorld(t, 900)
 	w.populate(1, 900)
 	if n := w.readsAtStart(); n > 250 {

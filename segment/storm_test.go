@@ -50,24 +50,27 @@ func TestStorm(t *testing.T) {
 		runs = 20
 	}
 	for seed := range seeds.Of(t, runs) {
-		sum.add(storm(t, seed))
+		sum.add(storm(t, seed, sum.runs < seeds.Count(24, runs) || tortureTime() > 0))
 	}
 	for seed := uint64(time.Now().UnixNano()) >> 10; time.Since(began) < tortureTime(); seed++ {
-		sum.add(storm(t, seed))
+		sum.add(storm(t, seed, true))
 	}
 }
 
-// storm does one run.
-func storm(t *testing.T, seed uint64) tally {
+// storm does one run. One on an honest disk costs as much as thirty others, and is left out unless honest is set.
+func storm(t *testing.T, seed uint64, honest bool) tally {
 	rnd := rand.New(rand.NewPCG(seed, 0x73746f726d))
 	grain := 512 << (3 * rnd.IntN(2))
 	w := newWorldOn(t, fmt.Sprintf("replay with VARVE_SEED=%d go test -run TestStorm ./segment", seed), seed,
 		sim.New(sim.Config{Seed: seed, Mode: sim.Manual, Grain: grain}))
 	w.rnd = rnd
-	if rnd.IntN(3) > 0 {
+	switch {
+	case rnd.IntN(3) == 0:
+		return w.foulStorm()
+	case honest:
 		return w.eitherMedium(int(seed % 3)).honestStorm()
 	}
-	return w.foulStorm()
+	return tally{}
 }
 
 // honestStorm is a run on a disk that fails but does not lie: writes and reads end with

@@ -9,14 +9,16 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	testseeds "github.com/varvefs/varve/test/seeds"
 )
 
 var seed = flag.Uint64("seed", 0, "repeat only this run")
 
-// seeds runs a test several times, each with another seed that repeats it.
+// seeds runs a test several times, each with another seed that repeats it: n times in a soak, else half as often.
 func seeds(t *testing.T, n int, run func(t *testing.T, r *rand.Rand)) {
 	t.Helper()
-	from, to := uint64(1), uint64(n)
+	from, to := uint64(1), uint64(testseeds.Count(n/2, n))
 	if *seed > 0 {
 		from, to = *seed, *seed
 	}
@@ -173,12 +175,12 @@ func (m *model) checkMonth(t *testing.T, p *Past, now int64, thing Thing) {
 	if !ok {
 		return
 	}
-	values := chart.Series[0].Values
+	values, told := chart.Series[0].Values, m.told[key(thing.Class, thing.Name)]
 	for n, got := range values {
 		at := now/1800 - int64(len(values)-1-n)
 		low, high, complete := math.Inf(1), math.Inf(-1), false
 		for minute := at * 30; minute < at*30+30; minute++ {
-			for _, v := range m.told[key(thing.Class, thing.Name)][minute] {
+			for _, v := range told[minute] {
 				if math.IsNaN(v) {
 					continue
 				}

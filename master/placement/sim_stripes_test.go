@@ -15,7 +15,7 @@ import (
 
 // This is the part of the simulation about stripes. It judges them by what is on the disks.
 
-var simStripeSeeds = flag.Int("sim.stripes", 60, "how many simulations with stripes to run")
+var simStripeSeeds = flag.Int("sim.stripes", seeds.Count(30, 60), "how many simulations with stripes to run")
 
 var simCodes = []string{
 	"ec(2,1)", "ec(2,2)", "ec(3,2)", "ec(2,3)", "ec(2,1):ssd", "ec(2,1):ssd,hdd", "ec(2,2):*,A", "ec(2,1) apart=rack",

@@ -15,7 +15,7 @@ import (
 )
 
 var simTrace = flag.Int("sim.trace", 40, "lines of a failed simulation to print")
-var simSeeds = flag.Int("sim.seeds", 300, "how many simulations to run")
+var simSeeds = flag.Int("sim.seeds", seeds.Count(100, 300), "how many simulations to run")
 
 // held is one copy on a simulated chunkserver's disk. Its content is told by the
 // number of the last write that it took.
