@@ -31,7 +31,7 @@ func makeExclusive(c *Client, name string) error {
 // The master grants turns only while they raise the rate of changes, and pauses them ever longer in a directory where
 // they have not. So each attempt has a new directory.
 func TestMountsTakeTurnsInADirectory(t *testing.T) {
-	cluster := startCluster(t, 2, false)
+	cluster := newCluster(t, 2, false) // not beside other tests: turns need four changes of a mount in 100 ms
 	maker, attempts := cluster.connect(nil), 0
 	var unasked [3]atomic.Int64
 	eventually(t, "each mount has made names in a turn without a request", func() bool {
