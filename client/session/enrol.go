@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/exports"
@@ -65,7 +66,7 @@ func (a *Applicant) EnrolAt(ctx context.Context, addr string, cfg link.Config) (
 	}
 	m := a.Request
 	if a.Password != nil {
-		m.Password, m.Proof = exports.Prove(a.Password.Key(f.Cluster), conn.Binding())
+		m.Password, m.Proof = exports.Prove(keyOf(*a.Password, f.Cluster), conn.Binding())
 	}
 	var who wire.WhoReply
 	if err := conn.Call(ctx, &m, nil, &who); err != nil {
@@ -75,6 +76,25 @@ func (a *Applicant) EnrolAt(ctx context.Context, addr string, cfg link.Config) (
 		return nil, who.Masters, status.Errorf(status.Again, "the master at %s does not lead", addr)
 	}
 	return f, nil, nil
+}
+
+// derivedKey is the key of a password in a cluster.
+type derivedKey struct {
+	password exports.Password
+	cluster  string
+	key      auth.PrivateKey
+}
+
+// lastDerived serves the next attempt: on a very busy host, deriving a key can take all of enrolTime.
+var lastDerived atomic.Pointer[derivedKey]
+
+func keyOf(password exports.Password, cluster string) auth.PrivateKey {
+	d := lastDerived.Load()
+	if d == nil || d.password != password || d.cluster != cluster {
+		d = &derivedKey{password, cluster, password.Key(cluster)}
+		lastDerived.Store(d)
+	}
+	return d.key
 }
 
 // readmit is what Credential.Readmit makes of a master's word that the credential is refused.
