@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -23,37 +22,23 @@ import (
 	"github.com/varvefs/varve/web"
 )
 
-// browser is the context of the one that all tests share, each with a tab of its own; nil: there is none.
+// browser is the context of the one tab that all tests use in turn.
 var browser context.Context
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
-		path, err := exec.LookPath(name)
-		if err != nil {
-			continue
-		}
-		dir, err := os.MkdirTemp("", "varve-page-")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
+	dir, err := os.MkdirTemp("", "varve-page-")
+	var end context.CancelFunc
+	if err == nil {
 		defer os.RemoveAll(dir)
-		options := []chromedp.ExecAllocatorOption{chromedp.ExecPath(path), chromedp.Headless, chromedp.DisableGPU, chromedp.NoFirstRun, chromedp.UserDataDir(dir), chromedp.StartTimeout(2 * time.Minute)}
-		for _, flag := range []string{"disable-quic", "disable-background-networking", "disable-component-update", "disable-sync", "hide-scrollbars"} {
-			options = append(options, chromedp.Flag(flag, true))
-		}
-		if os.Geteuid() == 0 {
-			options = append(options, chromedp.NoSandbox) // it does not start as root otherwise
-		}
-		allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
-		defer stop()
-		var end context.CancelFunc
-		browser, end = chromedp.NewContext(allocator)
-		defer end()
-		break
+		browser, end, err = Browser(context.Background(), dir)
 	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer end()
 	return m.Run()
 }
 
@@ -77,9 +62,6 @@ func open(t *testing.T, a answers, view string) *tab {
 // openAt is open with any server.
 func openAt(t *testing.T, server func(*tab) http.Handler, view string) *tab {
 	t.Helper()
-	if browser == nil {
-		t.Fatal("Chromium is not installed; 'make needs', as root, installs it")
-	}
 	if err := chromedp.Do(browser); err != nil { // starts it; it lives as long as this context
 		t.Fatal(err)
 	}
@@ -87,7 +69,7 @@ func openAt(t *testing.T, server func(*tab) http.Handler, view string) *tab {
 	s := httptest.NewServer(server(p))
 	t.Cleanup(s.Close)
 	p.url = s.URL
-	ctx, end := chromedp.NewContext(browser)
+	ctx, end := context.WithCancel(browser)
 	t.Cleanup(end)
 	if err := chromedp.Listen(ctx, p.hear); err != nil {
 		t.Fatal(err)
@@ -102,6 +84,7 @@ func openAt(t *testing.T, server func(*tab) http.Handler, view string) *tab {
 			t.Error(text)
 		}
 	})
+	t.Cleanup(func() { p.do(chromedp.Navigate("about:blank")) })
 	if _, err := chromedp.Call(p.ctx, network.Enable, network.EnableParams{}); err != nil {
 		t.Fatal(err)
 	}

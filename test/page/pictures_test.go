@@ -26,22 +26,24 @@ func TestPictures(t *testing.T) {
 		}
 	}
 	for _, what := range only {
-		part := strings.Split(what, "/")
-		view, _ := url.PathUnescape(part[1])
-		p := open(t, clusters[part[0]](), view)
-		if _, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: part[3]}}}); err != nil {
-			t.Fatal(err)
-		}
-		p.do(chromedp.EmulateViewport(sizes[part[2]][0], sizes[part[2]][1]))
-		p.until("!document.body.innerText.includes('Asking the master')")
-		p.until("[...document.querySelectorAll('varve-chart')].every((c) => c.querySelector('svg'))")
-		picture, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
-		if err != nil {
-			t.Fatal(err)
-		}
-		name := strings.NewReplacer("/", "-", "?", "-", "=", "-", "&", "-").Replace(what) + ".png"
-		if err := os.WriteFile(filepath.Join(dir, name), picture, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		t.Run(what, func(t *testing.T) {
+			part := strings.Split(what, "/")
+			view, _ := url.PathUnescape(part[1])
+			p := open(t, clusters[part[0]](), view)
+			if _, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: part[3]}}}); err != nil {
+				t.Fatal(err)
+			}
+			p.do(chromedp.EmulateViewport(sizes[part[2]][0], sizes[part[2]][1]))
+			p.until("!document.body.innerText.includes('Asking the master')")
+			p.until("[...document.querySelectorAll('varve-chart')].every((c) => c.querySelector('svg'))")
+			picture, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
+			if err != nil {
+				t.Fatal(err)
+			}
+			name := strings.NewReplacer("/", "-", "?", "-", "=", "-", "&", "-").Replace(what) + ".png"
+			if err := os.WriteFile(filepath.Join(dir, name), picture, 0o644); err != nil {
+				t.Fatal(err)
+			}
+		})
 	}
 }

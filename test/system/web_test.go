@@ -3,6 +3,7 @@ package system
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -13,6 +14,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/varvefs/varve/test/page"
 )
 
 // webAddr is where the cluster's page is, as 'varve up' prints it.
@@ -28,25 +33,24 @@ func TestWebPage(t *testing.T) {
 	c.sh(`head -c 1000000 /dev/urandom > $M/x && sync $M/x`)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	args := []string{"--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-		"--disable-component-update", "--disable-sync", "--user-data-dir=" + t.TempDir(), "--virtual-time-budget=4000"}
+	browser, end, err := page.Browser(ctx, filepath.Join(os.TempDir(), "browser")) // Isolate removes it, after its last process
+	c.must(err)
+	defer end()
 	st := c.status()
 	for view, wants := range map[string][]string{
 		"overview": {"All data is safe", st.Cluster, "leads", c.mnt, "connected"},
 		"disks":    {st.Servers[0].Addr, filepath.Join(c.Dir, "chunkd1")},
 		"masters":  {"leader", "standby", "metalogger", "votes took"},
 	} {
-		dom, err := exec.CommandContext(ctx, "chromium", append(args, "--dump-dom", c.webAddr()+"/#"+view)...).Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, want := range wants {
-			if !strings.Contains(string(dom), want) {
-				t.Errorf("%s does not show %q", view, want)
-			}
-		}
-		if t.Failed() {
-			t.Fatalf("%s", dom)
+		c.must(chromedp.Do(browser, chromedp.Navigate(c.webAddr()+"/?"+view+"#"+view))) // the query has it loaded anew
+		var dom string
+		shown := c.Await(10*time.Second, fmt.Sprintf("%s shows %q", view, wants), func() bool {
+			dom, err = chromedp.Run(browser, chromedp.Evaluate[string]("document.documentElement.outerHTML"))
+			c.must(err)
+			return !slices.ContainsFunc(wants, func(want string) bool { return !strings.Contains(dom, want) })
+		})
+		if shown != nil {
+			t.Fatalf("%v\n%s", shown, dom)
 		}
 	}
 }
