@@ -157,7 +157,14 @@ func (a *arena) load() *load {
 	if _, err := a.Hosts["client"].Run("mkdir", at, at+"/load", at+"/fight"); err != nil {
 		t.Fatal(err)
 	}
-	order, err := json.Marshal(loadOrder{Mounts: []string{at + "/fight", "/mnt/two/" + l.home + "/fight"}, Out: l.history, Stop: l.stop, Workers: 4, Seed: uint64(a.n)})
+	pause, pace := 25*time.Millisecond, "20ms"
+	if os.Getenv(lengthVariable) != "" || seeds.Count(0, 1) == 1 { // a long run
+		pause, pace = 3*time.Millisecond, "2ms"
+	}
+	order, err := json.Marshal(loadOrder{
+		Mounts: []string{at + "/fight", "/mnt/two/" + l.home + "/fight"}, Out: l.history, Stop: l.stop,
+		Workers: 4, Seed: uint64(a.n), Pause: pause,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +172,8 @@ func (a *arena) load() *load {
 	fights.Env = append(os.Environ(), loadVariable+"="+string(order))
 	// Its directories are synced part of the time: a mount that is alone in one
 	// goes ahead of the changelog otherwise, and does not notice who leads.
-	changes := exec.Command(a.Program, "perf", "failover", "--dir", at+"/load", "--record", l.record, "--workers", "2", "--sync", "3", "--duration", "1h")
+	changes := exec.Command(a.Program, "perf", "failover", "--dir", at+"/load", "--record", l.record,
+		"--pace", pace, "--workers", "2", "--sync", "3", "--duration", "1h")
 	l.fights, l.changes = a.onClient("fights", fights), a.onClient("changes", changes)
 	return l
 }

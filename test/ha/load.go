@@ -22,6 +22,7 @@ type loadOrder struct {
 	Stop    string   // it ends when this file is there
 	Workers int
 	Seed    uint64
+	Pause   time.Duration // of a worker between two operations
 }
 
 // Kinds of operations on one path.
@@ -47,7 +48,6 @@ type event struct {
 const (
 	paths  = 6  // that the workers fight for
 	tokens = 20 // that are moved between two directories
-	pause  = 3 * time.Millisecond
 )
 
 // runLoad is the load's main function.
@@ -113,7 +113,7 @@ func fight(o *loadOrder, w int, begin time.Time) (part []event) {
 		e.Out = outcome(e.Kind, name)
 		e.Return = int64(time.Since(begin))
 		part = append(part, e)
-		time.Sleep(pause)
+		time.Sleep(o.Pause)
 	}
 }
 

@@ -3,10 +3,7 @@ package ha
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -104,30 +101,14 @@ func (n *nemesis) powerCycle(host string, units ...string) error {
 	return nil
 }
 
-// starved gives the processes 5 % of a processor for a while.
-func starved(d time.Duration, pids ...int) error {
-	dir, err := os.MkdirTemp("/sys/fs/cgroup/cpu", "varve-ha-")
-	if err != nil {
-		return nil // no control groups of the first version here: nothing is starved
+// starved lets a process run for 5 ms in every 100 for a while, as the quota of a cgroup would.
+func starved(d time.Duration, pid int) error {
+	if pid == 0 {
+		return errors.New("there is no process to starve")
 	}
-	write := func(dir, file, text string) error { return os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644) }
-	err = write(dir, "cpu.cfs_quota_us", "5000")
-	for _, pid := range pids {
-		if err == nil {
-			err = write(dir, "cgroup.procs", strconv.Itoa(pid))
-		}
-	}
-	time.Sleep(d)
-	for _, pid := range pids {
-		if e := write("/sys/fs/cgroup/cpu", "cgroup.procs", strconv.Itoa(pid)); err == nil && syscall.Kill(pid, 0) == nil {
-			err = e
-		}
-	}
-	for range 100 {
-		if os.Remove(dir) == nil {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
+	var err error
+	for end := time.Now().Add(d); err == nil && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		err = stopped(95*time.Millisecond, pid)
 	}
 	return err
 }
