@@ -31,6 +31,7 @@ func TestDashboard(t *testing.T) {
 // TestRules has Prometheus judge the rules by made-up figures: which alerts fire, when, and what they say.
 func TestRules(t *testing.T) {
 	process.Need(t, "promtool")
+	t.Setenv("GOGC", "400") // it makes much garbage, and keeps little
 	for _, args := range [][]string{{"check", "config", files + "prometheus.yml"}, {"test", "rules", "testdata/alerts.yml"}} {
 		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)

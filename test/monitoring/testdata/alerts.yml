@@ -1,6 +1,6 @@
 # Each alert with figures that make it fire, and a moment before that.
 rule_files: [../../../packaging/monitoring/varve-rules.yml]
-evaluation_interval: 30s
+evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
