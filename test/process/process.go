@@ -184,12 +184,15 @@ func (p *Process) AwaitLog(text string) error {
 	return p.Await(fmt.Sprintf("%s has %q", p.log, text), func() bool { return strings.Contains(p.Log(), text) })
 }
 
-// Await polls until cond holds. The pauses grow, since many conditions start a program.
+// Await polls until cond holds. Many conditions start a program, so the pauses grow, also with the time that cond takes.
 func Await(limit time.Duration, what string, cond func() bool) error {
-	for begun := time.Now(); !cond(); time.Sleep(min(time.Millisecond+time.Since(begun)/6, 400*time.Millisecond)) {
+	const longest = 400 * time.Millisecond
+	begun := time.Now()
+	for asked := begun; !cond(); asked = time.Now() {
 		if time.Since(begun) > limit {
 			return fmt.Errorf("not within %v: %s", limit, what)
 		}
+		time.Sleep(min(time.Millisecond+time.Since(begun)/6, longest) + min(3*time.Since(asked), longest))
 	}
 	return nil
 }

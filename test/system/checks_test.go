@@ -28,7 +28,7 @@ func TestHealthChecks(t *testing.T) {
 	a.mount()
 	await := func(what string, ok func(*wire.Status) bool) {
 		t.Helper()
-		for met, end := false, time.Now().Add(4*time.Minute); !met; time.Sleep(500 * time.Millisecond) {
+		for met, end := false, time.Now().Add(4*time.Minute); !met; time.Sleep(time.Second) {
 			a.sh("mktemp -d -p /mnt/varve") // so that images are due
 			a.status("anything", func(s *wire.Status) bool {
 				if met = ok(s); !met && time.Now().After(end) {

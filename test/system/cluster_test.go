@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/wire"
 )
@@ -42,6 +43,9 @@ func needTool(t *testing.T, names ...string) {
 	process.NeedFuse(t)
 	process.Need(t, names...)
 }
+
+// pace is the pause between two steps of a background load. In a long run there is none.
+func pace(d time.Duration) { time.Sleep(time.Duration(seeds.Count(int(d), 0))) }
 
 // cluster is a cluster of the testbed whose errors fail a test.
 type cluster struct {

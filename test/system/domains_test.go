@@ -27,8 +27,8 @@ func (m machine) pair(flags ...string) (kill func()) {
 
 // The files are too large to be placed as one run.
 const (
-	writeForty = "cd /mnt/varve; for i in $(seq 40); do head -c 1200000 /dev/urandom >f$i; done; sync f*; md5sum f*"
-	readForty  = "cd /mnt/varve; md5sum f*"
+	writeForty = "cd /mnt/varve; for i in $(seq 40); do head -c 1200000 /dev/urandom >f$i; done; sync f*; cksum f*"
+	readForty  = "cd /mnt/varve; cksum f*"
 )
 
 // TestLossOfAnyHost: six chunkservers on three hosts, of which those beside the master come by a loopback address and

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestKillChunkserver kills one chunkserver while fio writes and verifies: no
@@ -27,8 +28,9 @@ func TestKillChunkserver(t *testing.T) {
 		t.Skip("takes half a minute; -short leaves it out")
 	}
 	c := start(t)
-	fio := c.background("fio", "fio", "--name=a", "--filename="+filepath.Join(c.mnt, "f"), "--size=128m", "--bs=64k", "--rw=randwrite",
-		"--loops=3", "--verify=crc32c", "--verify_state_save=0", "--do_verify=1", "--verify_fatal=1",
+	fio := c.background("fio", "fio", "--name=a", "--filename="+filepath.Join(c.mnt, "f"), "--bs=64k", "--rw=randwrite",
+		fmt.Sprintf("--size=%dm", seeds.Count(72, 128)), fmt.Sprint("--loops=", seeds.Count(2, 3)),
+		"--verify=crc32c", "--verify_state_save=0", "--do_verify=1", "--verify_fatal=1",
 		fmt.Sprintf("--max_latency=%.0fs", latency.Bound(10*time.Second).Seconds()))
 	c.until(20*time.Second, "fio has written something", func() bool {
 		st, err := os.Stat(filepath.Join(c.mnt, "f"))
@@ -45,7 +47,8 @@ func TestFull(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills disks; -short leaves it out")
 	}
-	c := start(t, "--limit", "384MiB")
+	mib := seeds.Count(128, 384)
+	c := start(t, "--limit", fmt.Sprint(mib, "MiB"))
 	name := filepath.Join(c.mnt, "big")
 	f, err := os.Create(name)
 	if err != nil {
@@ -69,10 +72,11 @@ func TestFull(t *testing.T) {
 	if err := os.Remove(name); err != nil {
 		t.Fatalf("remove on full disks: %v", err)
 	}
+	b = bytes.Repeat(b, mib*25/48) // three of them are more than the disks hold
 	// It is in the trash, like each of these: whoever needs the space gets it.
 	for i := range 3 {
 		after := filepath.Join(c.mnt, "after")
-		if err := errors.Join(os.WriteFile(after, bytes.Repeat(b, 200), 0o644), syncFile(after), os.Remove(after)); err != nil {
+		if err := errors.Join(os.WriteFile(after, b, 0o644), syncFile(after), os.Remove(after)); err != nil {
 			t.Fatalf("file %d behind one that was removed: %v", i+1, err)
 		}
 	}
@@ -170,31 +174,44 @@ func flip(t *testing.T, dir string, data []byte) (n int) {
 		if err != nil || d.IsDir() || !strings.HasPrefix(d.Name(), "segments-") {
 			return err
 		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		i := bytes.Index(text, data)
-		if i < 0 {
-			return nil
-		}
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
+		i, err := offsetOf(f, data)
+		if i < 0 {
+			return err
+		}
 		bad := make([]byte, len(data))
 		for j := range bad {
 			bad[j] = ^data[j]
 		}
 		n++
-		_, err = f.WriteAt(bad, int64(i))
+		_, err = f.WriteAt(bad, i)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return n
+}
+
+// offsetOf is the first place of data in a file, or -1.
+func offsetOf(f *os.File, data []byte) (int64, error) {
+	const step = 256 << 10
+	window := make([]byte, step+len(data))
+	for off := int64(0); ; off += step {
+		n, err := f.ReadAt(window, off)
+		switch i := bytes.Index(window[:n], data); {
+		case i >= 0:
+			return off + int64(i), nil
+		case errors.Is(err, io.EOF):
+			return -1, nil
+		case err != nil:
+			return -1, err
+		}
+	}
 }
 
 // TestBadInput gives wrong options and files: a sentence and an exit code that is not 0.

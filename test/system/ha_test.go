@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -41,6 +42,17 @@ func (c *cluster) awaitWhole() (lead wire.MasterStatus) {
 	return lead
 }
 
+// handOver has the leader hand over. On a busy machine it may not have heard from the standby just now, and says so.
+func (c *cluster) handOver() {
+	c.t.Helper()
+	var err error
+	c.until(0, "a standby answers", func() bool {
+		_, err = c.try("master", "handover")
+		return err == nil || !strings.Contains(err.Error(), "no standby answers")
+	})
+	c.must(err)
+}
+
 // prober changes the tree all the time and notes the longest pause.
 type prober struct {
 	dir   string
@@ -70,6 +82,7 @@ func (p *prober) run(stop <-chan struct{}) error {
 		if d := int64(time.Since(begun)); d > p.worst.Load() {
 			p.worst.Store(d)
 		}
+		pace(10 * time.Millisecond)
 	}
 }
 
@@ -101,6 +114,7 @@ func testFailover(t *testing.T, seed uint64) {
 					errs <- err
 					return
 				}
+				pace(20 * time.Millisecond)
 			}
 		})
 	}
@@ -117,7 +131,7 @@ func testFailover(t *testing.T, seed uint64) {
 		p.worst.Store(0)
 		if round%2 == 0 {
 			what = "handover"
-			c.varve("master", "handover")
+			c.handOver()
 		} else if err := syscall.Kill(lead.Pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +139,7 @@ func testFailover(t *testing.T, seed uint64) {
 			now, _ := c.leading()
 			if what == "handover" && now.Pid == lead.Pid && now.Epoch > lead.Epoch+1 { // load has caused a further election
 				lead = now
-				c.varve("master", "handover")
+				c.handOver()
 			}
 			return now.Pid != 0 && now.Pid != lead.Pid && now.Epoch > lead.Epoch
 		})

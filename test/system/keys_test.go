@@ -46,6 +46,7 @@ func crossLoad(t *testing.T, dir string, mounts [2]string) (rounds *atomic.Int64
 				w.dir = there
 				err = errors.Join(err, w.check())
 				rounds.Add(1)
+				pace(50 * time.Millisecond)
 			}
 			got, readErr := os.ReadFile(there + ".log")
 			if err = errors.Join(err, readErr); err != nil || !bytes.Equal(got, want) {

@@ -62,11 +62,14 @@ func testLinearizable(t *testing.T, seed uint64) {
 		none := func() bool {
 			return strings.Contains(get(t, "http://"+metrics+"/metrics"), "varve_client_recalled_chunks_total 0\n")
 		}
+		parallel := *check
+		parallel.mixes = []linear.Mix{{Parallel: true}}
+		defer func() { check.seed = parallel.seed }()
 		for tries := 0; none() && !t.Failed(); tries++ {
 			if tries == 20 {
 				t.Fatal("a mount has never handed a chunk over")
 			}
-			check.run(t, mounts, func() bool { return false })
+			parallel.run(t, mounts, func() bool { return false })
 		}
 	})
 	t.Run("failovers", func(t *testing.T) {
@@ -87,17 +90,17 @@ func testLinearizable(t *testing.T, seed uint64) {
 	})
 }
 
-// linearMixes truncate only in a long run: the kernel makes the exceptions of the model there, and it may have further ones.
+// linearMixes are the kinds of histories. A long run has more combinations.
 func linearMixes(long bool) []linear.Mix {
 	limit := func(dir string) error {
 		_, err := (*lan.Host)(nil).RunFor(process.Patience, program, "quota", "set", "--length", fmt.Sprint(int64(calls.QuotaLength)), dir)
 		return err
 	}
-	mixes := []linear.Mix{{Limit: limit}, {Parallel: true}, {Names: true, Rights: calls.Permit}}
+	mixes := []linear.Mix{{Limit: limit}, {Parallel: true}, {Names: true, Rights: calls.Permit}, {Truncations: true}}
 	if long {
 		mixes = append(mixes, []linear.Mix{
 			{}, {Growing: true}, {Growing: true, Parallel: true}, {Rights: calls.Permit},
-			{Rights: calls.Own}, {Truncations: true}, {Parallel: true, Truncations: true},
+			{Rights: calls.Own}, {Parallel: true, Truncations: true},
 		}...)
 	}
 	return mixes

@@ -166,11 +166,11 @@ func TestLittleMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("loads larger than memory take minutes; -short leaves them out")
 	}
-	c := start(t)
+	c := start(t, "--goal", fmt.Sprint(seeds.Count(1, 2)))
 	for _, way := range []struct {
 		mib     int
 		options string
-	}{{512, "rw"}, {256, "noshortcircuit"}} {
+	}{{seeds.Count(256, 512), "rw"}, {256, "noshortcircuit"}} {
 		t.Run(fmt.Sprintf("%d MiB, %s", way.mib, way.options), func(t *testing.T) {
 			outer := c.t
 			c.t = t
@@ -181,7 +181,7 @@ func TestLittleMemory(t *testing.T) {
 }
 
 func littleMemory(t *testing.T, c *cluster, limit int, options string) {
-	big, part := limit/5*6&^(1<<20-1), limit/5*2&^(1<<20-1)
+	big, part := limit/5*6&^(1<<20-1), limit/5*seeds.Count(1, 2)&^(1<<20-1)
 	group := limitMemory(t, limit)
 	dir := t.TempDir()
 	mount := group.command(program, "mount", dir, "--config", c.Config(), "-o", options)
@@ -201,7 +201,7 @@ func littleMemory(t *testing.T, c *cluster, limit int, options string) {
 
 	step("a large file", errors.Join(writePattern(name(0), 0, big), readPattern(name(0), 0, fromStart(big))))
 	step("random readers", together(16, func(i int) error {
-		r, left := rand.New(rand.NewPCG(1, uint64(i))), seeds.Count(100, 400)
+		r, left := rand.New(rand.NewPCG(1, uint64(i))), seeds.Count(50, 400)
 		return readPattern(name(0), 0, func() (int, int) {
 			if left--; left < 0 {
 				return 0, 0
@@ -210,7 +210,7 @@ func littleMemory(t *testing.T, c *cluster, limit int, options string) {
 			return r.IntN((big-n)/8) * 8, n
 		})
 	}))
-	tree := goroot(t) + []string{"/src/cmd/go", "/src"}[seeds.Count(0, 1)]
+	tree := goroot(t) + []string{"/src/cmd/go/internal", "/src"}[seeds.Count(0, 1)]
 	c.sh("T=" + tree + " D=" + dir + "; mkdir $D/src; tar cf - -C $T . | tar xf - -C $D/src")
 	step("many small files", nil)
 	step("six writers", together(6, func(i int) error { return writePattern(name(i+1), uint64(i+1), part) }))

@@ -28,7 +28,7 @@ const (
 	counterSize  = 8192
 )
 
-// counter writes the numbers 1, 2, 3 ... without pause, each into the next one of its slots, which lie in several chunks of
+// counter writes the numbers 1, 2, 3 ... in quick succession, each into the next one of its slots, which lie in several chunks of
 // several files. So whoever sees its files as they were in one moment finds numbers in a row.
 type counter struct {
 	dir    string // below the mounts
@@ -84,6 +84,9 @@ func (c *counter) count(mnt string, since time.Time, stop *atomic.Bool) error {
 		}
 		c.ended = append(c.ended, time.Since(since))
 		c.last = n
+		if n%7 == 0 {
+			pace(10 * time.Millisecond)
+		}
 		if c.mapped {
 			time.Sleep(50 * time.Microsecond) // it would need a processor for itself
 			continue
@@ -307,7 +310,7 @@ func (m *moments) check(i int, mnt string) {
 	}
 }
 
-// TestSnapshotOfOneMoment copies files while programs write to them on two mounts without pause, and chunkservers die. What
+// TestSnapshotOfOneMoment copies files while programs write to them on two mounts, and chunkservers die. What
 // is in a snapshot, of all writers, must have been there at one moment, and all chunkservers must have the same bytes.
 func TestSnapshotOfOneMoment(t *testing.T) {
 	t.TempDir() // all of them are removed after the comparison

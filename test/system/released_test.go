@@ -3,6 +3,7 @@ package system
 import (
 	"crypto/sha256"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"io/fs"
 	"net/url"
@@ -176,15 +177,37 @@ func (c *cluster) describe(name string) string {
 	return fmt.Sprintf("%q %s\n", name, line)
 }
 
-func sumOfFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
+// sums has the SHA-256 of large files by a much faster hash: all releases have the same sparse files.
+var (
+	sums     = map[uint64][]byte{}
+	sumsSeed = maphash.MakeSeed()
+)
+
+func sumOfFile(path string, size int64) ([]byte, error) {
+	h := sha256.New()
+	if size < 32<<20 {
+		err := readInto(h, path, 0, 32<<10)
+		return h.Sum(nil), err
+	}
+	var fast maphash.Hash
+	fast.SetSeed(sumsSeed)
+	err := readInto(&fast, path, unix.O_DIRECT, 1<<20)
+	if err == nil && sums[fast.Sum64()] == nil {
+		fast.Reset()
+		err = readInto(io.MultiWriter(h, &fast), path, unix.O_DIRECT, 1<<20)
+		sums[fast.Sum64()] = h.Sum(nil)
+	}
+	return sums[fast.Sum64()], err
+}
+
+func readInto(w io.Writer, path string, flags, atOnce int) error {
+	f, err := os.OpenFile(path, flags, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer f.Close()
-	h := sha256.New()
-	_, err = io.Copy(h, f)
-	return h.Sum(nil), err
+	_, err = io.CopyBuffer(w, struct{ io.Reader }{f}, make([]byte, atOnce)) // File.WriteTo ignores the buffer
+	return err
 }
 
 func describe(path string) (string, error) {
@@ -196,7 +219,7 @@ func describe(path string) (string, error) {
 	line := fmt.Sprintf("mode=%o owner=%d:%d links=%d mtime=%d.%09d", st.Mode, st.Uid, st.Gid, st.Nlink, st.Mtim.Sec, st.Mtim.Nsec)
 	switch {
 	case info.Mode().IsRegular():
-		sum, err := sumOfFile(path)
+		sum, err := sumOfFile(path, st.Size)
 		if err != nil {
 			return "", err
 		}

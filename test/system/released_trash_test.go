@@ -153,10 +153,11 @@ func (c *cluster) compareTrash(was []removedFile) {
 // restoreHistory brings back all that the history has removed below trash/$where.
 const restoreHistory = `
 T=$M/.trash/trash/$where; cd "trash/$where"
-is() { [ "$(cat "$1")" = "$where $2" ]; }
-# having DIR WHAT. An emptied directory leaves the trash after a minute, which may be during a search.
-having() { { command grep -rlx -D skip "$where $2" "$1" 2>&1 || :; } | sed -E '/: (No such file or directory|Stale file handle)$/d'; }
-back() { local from; from=$(having "$T" "$1"); restore "$from" "$2"; is "$2" "$1"; } # WHAT DESTINATION
+is() { [ "$(< "$1")" = "$where $2" ]; }
+# having WHAT DIR... An emptied directory leaves the trash after a minute, which may be during a search.
+having() { { command grep -rlx -D skip "$where $1" "${@:2}" 2>&1 || :; } | sed -E '/: (No such file or directory|Stale file handle)$/d'; }
+# back WHAT DESTINATION
+back() { local from; from=$(having "$1" "$T/${2%%/*}"*); restore "$from" "$2"; is "$2" "$1"; }
 
 restore "$T/tree" "$PWD/tree"
 [ tree/file -ef tree/a/link ]
@@ -164,7 +165,7 @@ restore "$T/tree" "$PWD/tree"
 is "$T/versions/report.txt" version3
 for version in version1 version3 version2; do back $version versions/report.txt; mv versions/report.txt versions/$version; done
 
-restore "$(having "$T" dated)" dated/notes; is dated/notes* dated
+restore "$(having dated "$T/dated")" dated/notes; is dated/notes* dated
 
 restore "$T/db" "$PWD/db"; is db/data data
 [ ! -e db/data-journal ]; back journal db/data-journal

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // snapReaders is set by "make snap-readers".
@@ -48,7 +50,7 @@ func (r *relay) run(ctx context.Context) (err error) {
 			err = errors.Join(err, os.Remove(old))
 		}
 		err = errors.Join(err, f.Close())
-		time.Sleep(2 * time.Millisecond) // it would need a processor for itself
+		time.Sleep(time.Duration(seeds.Count(15, 2)) * time.Millisecond) // it would need a processor for itself
 	}
 	return err
 }

@@ -103,7 +103,7 @@ func TestSnapRestoreAtRandom(t *testing.T) {
 			return "{ " + script + "} 2>/dev/null || true\n"
 		}
 		script := fmt.Sprintf("mkdir -p %d/{a,b}/{a,b}; cd %[1]d; touch {a,b}/{a,b}/a {a,b}/c\n", seed)
-		for round := range 6 {
+		for round := range seeds.Count(3, 6) {
 			script += change(25) + fmt.Sprintf("$V snap create . %d\n", round) + change(25)
 			script += fmt.Sprintf("$V snap restore . %d; rm -rf ../out-*; equal .snapshot/%[1]d .\n", max(0, round-rng.IntN(2)))
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -102,7 +103,7 @@ type sharer struct {
 	c      *cluster
 	rng    *rand.Rand
 	mounts []string
-	files  map[string][]byte // by path below the mounts
+	files  map[string][]byte // by path below the mounts, from their origin on
 	trees  []string
 	made   int
 }
@@ -110,6 +111,14 @@ type sharer struct {
 func (s *sharer) mnt() string { return s.mounts[s.rng.IntN(len(s.mounts))] }
 
 func (s *sharer) pick() string { return slices.Sorted(maps.Keys(s.files))[s.rng.IntN(len(s.files))] }
+
+// origin is the offset from which a file is used. Only a long run uses the whole first chunk of the large one.
+func (s *sharer) origin(name string) int64 {
+	if filepath.Base(name) != "big" {
+		return 0
+	}
+	return int64(seeds.Count(chunk.Size-100_000, 0))
+}
 
 // write changes a file somewhere, mostly at the end of its first chunk.
 func (s *sharer) write(name string) error {
@@ -123,7 +132,7 @@ func (s *sharer) write(name string) error {
 		data[i] = byte(s.rng.Uint32())
 	}
 	off := s.rng.IntN(len(s.files[name]) + 1)
-	if _, err := f.WriteAt(data, int64(off)); err != nil {
+	if _, err := f.WriteAt(data, s.origin(name)+int64(off)); err != nil {
 		return err
 	}
 	have := s.files[name]
@@ -142,7 +151,7 @@ func (s *sharer) truncate(name string) error {
 	size := s.rng.IntN(len(s.files[name]) + 5000)
 	have := s.files[name]
 	s.files[name] = append(have[:min(size, len(have)):min(size, len(have))], make([]byte, max(0, size-len(have)))...)
-	return os.Truncate(filepath.Join(s.mnt(), name), int64(size))
+	return os.Truncate(filepath.Join(s.mnt(), name), s.origin(name)+int64(size))
 }
 
 // snapshot copies a tree.
@@ -175,7 +184,12 @@ func (s *sharer) remove() error {
 }
 
 func (s *sharer) check(name string) error {
-	got, err := os.ReadFile(filepath.Join(s.mnt(), name))
+	f, err := os.Open(filepath.Join(s.mnt(), name))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	got, err := io.ReadAll(io.NewSectionReader(f, s.origin(name), 1<<40))
 	if err == nil && !bytes.Equal(got, s.files[name]) {
 		at := 0
 		for at < min(len(got), len(s.files[name])) && got[at] == s.files[name][at] {
@@ -212,7 +226,7 @@ func testSnapshotStorm(t *testing.T, seed uint64) {
 	for _, name := range []string{"t0/a", "t0/b", "t0/d/c"} {
 		s.files[name] = nil
 	}
-	s.files["t0/d/big"] = make([]byte, chunk.Size-1000)
+	s.files["t0/d/big"] = make([]byte, chunk.Size-1000-s.origin("big"))
 	for i := range steps {
 		if i%40 == 39 {
 			c.kill([]string{"master", "chunkd1", "chunkd2", "chunkd3"}[s.rng.IntN(4)])

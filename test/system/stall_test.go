@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // longest runs op again and again until stop is closed and returns how long the
@@ -27,6 +28,7 @@ func longest(stop <-chan struct{}, op func() error) (worst time.Duration, err er
 			return worst, err
 		}
 		worst = max(worst, time.Since(began))
+		pace(5 * time.Millisecond)
 	}
 }
 
@@ -75,8 +77,8 @@ func TestStall(t *testing.T) {
 		})
 		c.kill(victim)
 		c.until(30*time.Second, victim+" is back", func() bool { return len(c.Processes(victim)) == 1 })
-		done := syncs.Load()
-		c.until(30*time.Second, "the writer has gone on", func() bool { return syncs.Load() > done+300 })
+		enough := syncs.Load() + int64(seeds.Count(60, 300))
+		c.until(30*time.Second, "the writer has gone on", func() bool { return syncs.Load() > enough })
 		close(stop)
 		all.Wait()
 		f.Close()

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
 )
 
@@ -280,10 +281,11 @@ func TestTakeoverUnderLoad(t *testing.T) {
 					if dir == c.dir {
 						served.Add(1)
 					}
+					pace(5 * time.Millisecond)
 				}
 			})
 		}
-		for range 4 {
+		for range seeds.Count(2, 4) {
 			replace()
 			released.Store(false)
 			before := served.Load()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // second mounts the cluster once more, until unmount is called or the test ends.
@@ -43,18 +44,18 @@ func (c *cluster) mountOf(dir string) int {
 func TestTwoMounts(t *testing.T) {
 	needTool(t, "flock")
 	c := start(t)
-	other := c.second()
-	c.sh("O=" + other + `
+	words := fmt.Sprintf("O=%s N=%d", c.second(), seeds.Count(12, 50))
+	c.sh(words + `
 		ls $M $O; test ! -e $O/a
-		for i in $(seq 50); do echo $i > $M/a; grep -qx $i $O/a; echo $i.$i >> $O/a; test "$(tail -1 $M/a)" = $i.$i; done
+		for i in $(seq $N); do echo $i > $M/a; grep -qx $i $O/a; echo $i.$i >> $O/a; test "$(tail -1 $M/a)" = $i.$i; done
 		mv $M/a $O/b; test ! -e $M/a; test -e $M/b; test ! -e $O/a
 		rm $O/b; test ! -e $M/b
 		mkdir $M/d; touch $O/d/x; test "$(ls $M/d)" = x; chmod 600 $M/d/x; test "$(stat -c %a $O/d/x)" = 600
 		ln $M/d/x $M/d/y; test "$(stat -c %h $O/d/x)" = 2
 		exec 9> $M/lock; flock -n 9; fails flock -n $O/lock true; exec 9>&-; flock -n $O/lock true`)
-	c.sh("O=" + other + `
-		for m in $M $M $M $M $O $O $O $O; do n=$((${n:-0}+1)); (for i in $(seq 200); do echo "$n $i" >> $m/log; done) & done; wait
-		test $(wc -l < $M/log) = 1600; test $(sort -u $O/log | wc -l) = 1600`)
+	c.sh(words + `
+		for m in $M $M $M $M $O $O $O $O; do n=$((${n:-0}+1)); (for i in $(seq $((4*N))); do echo "$n $i" >> $m/log; done) & done; wait
+		test $(wc -l < $M/log) = $((32*N)); test $(sort -u $O/log | wc -l) = $((32*N))`)
 }
 
 // TestMountOfNewDirectory: a directory can be mounted as soon as mkdir has returned.
@@ -66,7 +67,7 @@ func TestMountOfNewDirectory(t *testing.T) {
 	}
 	dir := t.TempDir()
 	t.Cleanup(func() { c.unmount(dir) })
-	for i := range 20 {
+	for i := range seeds.Count(5, 20) {
 		path := fmt.Sprintf("/new/%d/in", i)
 		c.sh("mkdir -p $M" + path + "; touch $M" + path + "/a")
 		c.varve("mount", f.Cluster.Masters[0]+":"+path, dir)

@@ -42,7 +42,7 @@ func TestMaintenance(t *testing.T) {
 	signal(syscall.SIGSTOP)
 	defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }()
 	c.until(time.Minute, "it is missed", func() bool { return server(c.status()).State == "down" })
-	c.varve("master", "handover")
+	c.handOver()
 	// Without maintenance a chunk with one copy left is copied after a second.
 	c.until(time.Minute, "the new leader has waited for long", func() bool {
 		st := c.status()
@@ -76,6 +76,7 @@ func TestTop(t *testing.T) {
 				return
 			default:
 			}
+			pace(50 * time.Millisecond)
 			if err := os.WriteFile(filepath.Join(c.mnt, "busy file"), make([]byte, 300_000), 0o600); err != nil {
 				t.Error(err)
 				return
