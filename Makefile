@@ -16,8 +16,10 @@ DIR     ?= /var/tmp/varve
 MNT     ?= /mnt/varve
 # Segments of the stores that make up creates: small, since each store reserves 17 and more. 64MiB is what servers have.
 SEGMENT ?= 4MiB
-# Packages without real disks, sockets or mounts: cheap enough for the race detector in every run.
+# Packages without real disks, sockets or mounts.
 PURE    := . ./chunk ./inode ./status ./codec ./conf ./wire ./master/state ./master/image ./master/placement ./master/locks
+# Slow ones among them in which no goroutines meet, but in TestViews. Only test-race gives them to the race detector.
+SERIAL  := . ./wire ./master/state ./master/placement
 # The tests of the client in which most goroutines meet. All of them would take the race detector ten minutes.
 RACING  := Storm|Early|Appenders|Beside|Between|ManyMakers|Loss|AtAnyMoment|SuccessorReplays|MasterRestart|NamesAreCoherent|TestLocks
 TIME    ?= 30s
@@ -99,9 +101,10 @@ test: needs build lint
 test: export GOGC = 400
 .PHONY: test-packages test-racing
 test-packages:
-	VARVE_PROGRAM=$(abspath $(BIN)) $(GOTEST) -vet=off -count=1 -p 5 -parallel 4 -timeout 40m $(ALL)
+	VARVE_PROGRAM=$(abspath $(BIN)) $(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
 test-racing:
-	$(GORACE) -vet=off -short $(PURE) ./fuse/internal/...
+	$(GORACE) -vet=off -short $(filter-out $(SERIAL),$(PURE)) ./fuse/internal/...
+	$(GORACE) -vet=off -short -run '^TestViews$$' ./master/state
 	$(GORACE) -vet=off -short -run '$(RACING)' ./client
 
 # csi-test refuses the flag -parallel.
