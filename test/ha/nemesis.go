@@ -133,11 +133,7 @@ func (n *nemesis) byHand(host string) error {
 var faults = []fault{
 	{name: "kill the leader", short: true, strike: func(n *nemesis, active, _ string) error { return n.kill(active) }},
 	{name: "hand over", short: true, strike: func(n *nemesis, _, _ string) error {
-		var err error
-		_ = process.Await(process.Patience, "a standby answers", func() bool { // a busy one may be late; err tells
-			_, err = n.Varve(plan.Operator, "master", "handover")
-			return err == nil || !strings.Contains(err.Error(), "no standby answers")
-		})
+		_, err := n.Varve(plan.Operator, "master", "handover")
 		return err
 	}},
 	{name: "isolate the leader", short: true, overlap: true, strike: func(n *nemesis, active, _ string) error {

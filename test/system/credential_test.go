@@ -60,7 +60,7 @@ func TestLifeOfACredential(t *testing.T) {
 
 	c.varve("client", "rotate", "a", "--out", file, "--overwrite")
 	c.says("is retired", "client", "rotate", "a", "--finish")
-	c.handOver()
+	c.varve("master", "handover")
 	c.until(time.Minute, "another master leads", func() bool { return c.awaitWhole().ID != lead.ID })
 	in("echo two >>d/f; sync d/f")
 	c.says("a: /a, ro,", "client", "change", "a", "--ro")

@@ -68,7 +68,7 @@ func TestExportsOutlastALeader(t *testing.T) {
 	c.sh(fmt.Sprintf("%s mount %s %s/mnt --state %[3]s -o mfspassword=secret", program, standby, dir))
 	t.Cleanup(func() { _ = syscall.Unmount(dir+"/mnt", syscall.MNT_DETACH) })
 	c.sh("echo one >" + dir + "/mnt/f")
-	c.handOver()
+	c.varve("master", "handover")
 	c.until(time.Minute, "another master leads", func() bool { return c.awaitWhole().ID != lead.ID })
 	c.sh("echo two >>" + dir + "/mnt/f; sync " + dir + "/mnt/f; test $(wc -l <$M/f) = 2")
 	c.says("(exports, line 1)", "status")

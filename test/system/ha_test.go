@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -40,17 +39,6 @@ func (c *cluster) awaitWhole() (lead wire.MasterStatus) {
 		return ok
 	})
 	return lead
-}
-
-// handOver has the leader hand over. On a busy machine it may not have heard from the standby just now, and says so.
-func (c *cluster) handOver() {
-	c.t.Helper()
-	var err error
-	c.until(0, "a standby answers", func() bool {
-		_, err = c.try("master", "handover")
-		return err == nil || !strings.Contains(err.Error(), "no standby answers")
-	})
-	c.must(err)
 }
 
 // prober changes the tree all the time and notes the longest pause.
@@ -131,7 +119,7 @@ func testFailover(t *testing.T, seed uint64) {
 		p.worst.Store(0)
 		if round%2 == 0 {
 			what = "handover"
-			c.handOver()
+			c.varve("master", "handover")
 		} else if err := syscall.Kill(lead.Pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +127,7 @@ func testFailover(t *testing.T, seed uint64) {
 			now, _ := c.leading()
 			if what == "handover" && now.Pid == lead.Pid && now.Epoch > lead.Epoch+1 { // load has caused a further election
 				lead = now
-				c.handOver()
+				c.varve("master", "handover")
 			}
 			return now.Pid != 0 && now.Pid != lead.Pid && now.Epoch > lead.Epoch
 		})

@@ -42,7 +42,7 @@ func TestMaintenance(t *testing.T) {
 	signal(syscall.SIGSTOP)
 	defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }()
 	c.until(time.Minute, "it is missed", func() bool { return server(c.status()).State == "down" })
-	c.handOver()
+	c.varve("master", "handover")
 	// Without maintenance a chunk with one copy left is copied after a second.
 	c.until(time.Minute, "the new leader has waited for long", func() bool {
 		st := c.status()

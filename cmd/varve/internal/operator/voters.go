@@ -10,7 +10,11 @@ import (
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/status"
 )
+
+// standbyPatience is how long a handover waits for a standby that has missed a heartbeat.
+const standbyPatience = 3 * time.Second
 
 // HandoverCommand is 'varve master handover'.
 func HandoverCommand() *cobra.Command {
@@ -32,6 +36,10 @@ func HandoverCommand() *cobra.Command {
 		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
 		defer cancel()
 		r, took, err := cl.Handover(ctx, to, nil)
+		for begun := time.Now(); status.CodeOf(err) == status.Again && time.Since(begun) < standbyPatience; {
+			time.Sleep(100 * time.Millisecond)
+			r, took, err = cl.Handover(ctx, to, nil)
+		}
 		if err != nil {
 			return err
 		}
