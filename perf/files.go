@@ -288,9 +288,15 @@ func (w *fileWork) small(ctx context.Context, files []string, flags int, op file
 		open[i], bufs[i], rngs[i] = f, noise(engine.Alloc(4096)), rand.New(rand.NewPCG(uint64(i), 3))
 		defer engine.Free(bufs[i])
 	}
-	return timed(ctx, "", callers, w.Duration, func(i int) error {
+	begun := time.Now()
+	row, err := timed(ctx, "", callers, w.Duration, func(i int) error {
 		return op(open[i], bufs[i], rngs[i].Int64N(w.Size/4096)*4096)
 	})
+	if took := time.Since(begun); err == nil && flags&os.O_WRONLY != 0 { // else it would measure a buffer
+		err = open[0].Sync()
+		row.Value *= took.Seconds() / time.Since(begun).Seconds()
+	}
+	return row, err
 }
 
 // unnumbered is the name of file i. A mount of Varve prefetches along numbered names, which would flatter it. The factor
@@ -344,7 +350,7 @@ func (w *fileWork) names(ctx context.Context) error {
 		{"rename", false, 1, func(i int) error { return os.Rename(name(i), name(i)+"r") }},
 		{"unlink", false, 1, func(i int) error { return os.Remove(name(i) + "r") }},
 		{"create, 8 threads", false, threads, func(i int) error {
-			return makeEmpty(filepath.Join(dirs[1+i%threads], strconv.Itoa(i)))
+			return makeEmpty(filepath.Join(dirs[1+i%threads], unnumbered(i)))
 		}},
 	} {
 		if err := w.row(s.name, s.cold, func() (Row, error) { return counted(ctx, "", s.threads, w.Files, s.op) }); err != nil {
@@ -363,7 +369,7 @@ func (w *fileWork) callers(ctx context.Context) error {
 			return err
 		}
 	}
-	own := func(i int) string { return filepath.Join(dir(i%threads), strconv.Itoa(i)) }
+	own := func(i int) string { return filepath.Join(dir(i%threads), unnumbered(i)) }
 	for _, s := range []struct {
 		name  string
 		cold  bool
@@ -372,7 +378,7 @@ func (w *fileWork) callers(ctx context.Context) error {
 	}{
 		{"create, 16 callers", false, threads * w.Files, func(i int) error { return makeEmpty(own(i)) }},
 		{"stat, cold, 16 callers", true, threads * w.Files, func(i int) error { _, err := os.Lstat(own(i)); return err }},
-		{"create, 16 callers in one directory", false, w.Files, func(i int) error { return makeEmpty(filepath.Join(dir(threads), strconv.Itoa(i))) }},
+		{"create, 16 callers in one directory", false, w.Files, func(i int) error { return makeEmpty(filepath.Join(dir(threads), unnumbered(i))) }},
 	} {
 		if err := w.row(s.name, s.cold, func() (Row, error) { return counted(ctx, "", threads, s.files, s.op) }); err != nil {
 			return err

@@ -115,6 +115,7 @@ func failoverTable(rows []row, outputs []string) ([][]string, error) {
 		for line := range strings.SplitSeq(strings.TrimSpace(outputs[i]), "\n") {
 			var round struct {
 				Stall    float64 `json:"stall_ms"`
+				Later    float64 `json:"later_ms"`
 				Back     float64 `json:"back_ms"`
 				Sessions int     `json:"sessions"`
 			}
@@ -124,7 +125,7 @@ func failoverTable(rows []row, outputs []string) ([][]string, error) {
 			if round.Back <= 0 {
 				return nil, errors.New("a round has ended before all sessions had reconnected")
 			}
-			pauses, returns = append(pauses, round.Stall), append(returns, round.Back)
+			pauses, returns = append(pauses, max(round.Stall, round.Later)), append(returns, round.Back)
 			sessions = round.Sessions
 		}
 		slices.Sort(pauses)

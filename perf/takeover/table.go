@@ -57,9 +57,12 @@ func table(name string) error {
 	return nil
 }
 
-// allBack is when the last session was taken up; 0: the trace ends before.
+// allBack is when the last session was taken up; 0: the trace ends before, or one has expired.
 func allBack(r *result) float64 {
 	for _, e := range r.Trace {
+		if strings.Contains(e.What, "mount has not been heard of") {
+			return 0
+		}
 		if strings.Contains(e.What, "all mounts are back") {
 			return e.Ms
 		}
