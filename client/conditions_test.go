@@ -88,6 +88,21 @@ func TestCallOvertakenAllocate(t *testing.T) {
 	}
 }
 
+// A size that goes to the master by a request of its own can be overtaken at a moment at which no test can pause it.
+func TestCallOvertakenAllocateIsAWrite(t *testing.T) {
+	f := create(t, startCluster(t, 1, false).connect(nil), "f")
+	writes := func() uint64 {
+		f.n.mu.Lock()
+		defer f.n.mu.Unlock()
+		return f.n.saved.writes
+	}
+	before := writes()
+	if noError(t, f.Allocate(bg, 0, 0, 100)); writes() == before {
+		t.Error("the file was not extended under W")
+	}
+	noError(t, f.Close())
+}
+
 // Another mount asks for W while fallocate looks at the size, and so gets it as soon as that lets go.
 func TestCallOvertakenAllocateUnderRevocation(t *testing.T) {
 	cl := startCluster(t, 1, false)

@@ -32,7 +32,7 @@ var snapMutations = []aimed{
 	{mutation{"snap-diff-link", "a diff misses hard links in a directory that was moved in", "master/state/snap_diff.go",
 		"(r.has(other) || !d.has(other, child))", "!d.has(other, child)"}, snapModel},
 	{mutation{"snap-space", "chunks count as freed that an older snapshot inherits", "master/state/snap_space.go",
-		"version == 0 || !t.inherits(version, key) {", "true {"}, snapModel},
+		"version == 0 || !t.inherits(version, key) {", "true {"}, [][]string{quick("./master/state", "TestInheritedChunk")}},
 	{mutation{"snap-coded", "each saved version of a chunk gets a stripe", "master/internal/chunks/form.go",
 		"f.saved && !k.Coded {", "false {"}, snapChunks},
 	{mutation{"snap-folded", "small overlays are folded while snapshots keep the stripe", "master/internal/chunks/form.go",

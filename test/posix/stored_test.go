@@ -62,12 +62,16 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 		})
 
 		eachCall(t, p, "aio,EFAULT/O_DIRECT$", func(t *testing.T, r *calls.Row, a, b *calls.File) {
-			const records = 100
+			const records = 200
 			var appender sync.WaitGroup
 			defer appender.Wait()
-			for range records {
+			log := open(t, b.Path, os.O_WRONLY|os.O_APPEND)
+			for i := range records {
+				if i%4 != 0 { // then the rollback names the size that the file has until the append
+					must(t, unix.Stat(a.Path, new(unix.Stat_t)))
+				}
 				appender.Go(func() {
-					if err := appendText(b.Path, "r", os.O_APPEND); err != nil {
+					if _, err := log.WriteString("r"); err != nil {
 						t.Error(err)
 					}
 				})
