@@ -99,6 +99,8 @@ test: needs build lint
 
 # The compiler, the linker and the tests would spend a quarter of their time in collecting small heaps.
 test: export GOGC = 400
+# Package rapid would draw a new seed in each run.
+test quick: export RAPID_SEED = 1
 .PHONY: test-packages test-racing
 test-packages:
 	VARVE_PROGRAM=$(abspath $(BIN)) $(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -50,6 +51,7 @@ func TestFailingOrdersAreReported(t *testing.T) {
 
 // A disk whose list of disks cannot be changed any more is named in the heartbeat.
 func TestFailingDiskCheckIsReported(t *testing.T) {
+	process.Need(t, "chattr")
 	s := start(t, newMaster(t))
 	dir := s.shelf.alive()[0].path
 	if out, err := exec.Command("chattr", "+i", dir+"/"+knownName).CombinedOutput(); err != nil {

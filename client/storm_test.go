@@ -32,16 +32,20 @@ func nap() { time.Sleep(time.Duration(rand.IntN(2000)) * time.Microsecond) }
 // TestStorm lets several goroutines of two clients do everything at once in one
 // directory. Whatever happens, every call must come back and no error may be
 // one that the others' doings don't explain.
-func TestStorm(t *testing.T) { storm(t, startCluster(t, 3, false), func(int) {}) }
+func TestStorm(t *testing.T) {
+	seeds.Run(t, func(t *testing.T, seed uint64) { storm(t, seed, startCluster(t, 3, false), func(int) {}) })
+}
 
 // TestStormOfKills is TestStorm while chunkservers are killed and come back, one
 // at a time. Nothing that is written may be lost.
-func TestStormOfKills(t *testing.T) {
+func TestStormOfKills(t *testing.T) { seeds.Run(t, testStormOfKills) }
+
+func testStormOfKills(t *testing.T, seed uint64) {
 	if testing.Short() {
 		t.Skip("starts processes; not with -short")
 	}
 	cl := startCluster(t, 3, true)
-	storm(t, cl, cl.bounce)
+	storm(t, seed, cl, cl.bounce)
 }
 
 // bounce kills a chunkserver, the next one in each round, and starts it again.
@@ -90,14 +94,14 @@ func (p stormPlan) run(t *testing.T, step func(worker int, rnd *rand.Rand) error
 	}
 }
 
-func storm(t *testing.T, cl *cluster, disturb func(round int)) {
+func storm(t *testing.T, seed uint64, cl *cluster, disturb func(round int)) {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})) // says why bytes are lost
 	clients := []*Client{
 		cl.connect(func(c *Config) { c.Notify, c.Log = sleepyKernel{}, log }),
 		cl.connect(func(c *Config) { c.Notify, c.Log = sleepyKernel{}, log; c.WriteBuffer = 4 << 20; c.Inodes = 16 }),
 	}
 	d := mkdir(t, clients[0], clients[0].Root(), "d")
-	plan := stormPlan{seed: 5, workers: 8, rounds: seeds.Count(6, 30), steps: 160, disturb: disturb}
+	plan := stormPlan{seed: seed, workers: 8, rounds: seeds.Count(6, 30), steps: 160, disturb: disturb}
 	if testing.Short() {
 		plan.rounds = 2
 	}

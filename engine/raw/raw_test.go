@@ -18,6 +18,7 @@ import (
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/engine/raw"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/test/process"
 )
 
 const deviceSize = 64 << 20
@@ -59,6 +60,9 @@ func loop(t testing.TB) string {
 	must(t, err)
 	_, err = f.WriteAt(bytes.Repeat([]byte("old data"), (deviceSize-4<<20)/8), 3<<20)
 	must(t, errors.Join(err, f.Close()))
+	if os.Geteuid() == 0 {
+		process.Need(t, "losetup")
+	}
 	out, err := exec.Command("losetup", "--find", "--show", path).CombinedOutput()
 	if err != nil {
 		t.Skipf("no loop device to be had: %v: %s", err, out)

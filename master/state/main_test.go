@@ -3,17 +3,14 @@ package state
 import (
 	"flag"
 	"os"
-	"strconv"
 	"testing"
-
-	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestMain gives the random tests enough steps to get somewhere; -rapid.checks
 // and -rapid.steps go further.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	defaults := map[string]string{"rapid.checks": strconv.Itoa(seeds.Count(40, 100)), "rapid.steps": "150"}
+	defaults := map[string]string{"rapid.checks": "100", "rapid.steps": "150"}
 	if testing.Short() {
 		defaults["rapid.checks"] = "25"
 	}

@@ -40,13 +40,13 @@ func TestSameAnswersAsAMount(t *testing.T) {
 	must(t, err)
 	defer plain.Close(t.Context())
 	clients := []*client.Client{plain, cluster.Client(t)} // the second answers before the master does
-	seeds.Run(t, func(t *testing.T, seed uint64) {
+	for seed := range seeds.Of(t, 10) {
 		top, ours, theirs := fsys.New(clients[seed%2], users[0]), fmt.Sprint("fsys", seed), fmt.Sprint("mount", seed)
 		must(t, top.Mkdir(t.Context(), ours, 0o777), top.Mkdir(t.Context(), theirs, 0o777))
 		root, err := top.OpenRoot(t.Context(), ours)
 		must(t, err)
 		compare(t, seed, root, startThread(t, filepath.Join(mount, theirs)))
-	}, 2, 5, 6, 9, 10)
+	}
 }
 
 func compare(t *testing.T, seed uint64, root *fsys.Root, kernel thread) {

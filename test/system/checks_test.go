@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/wire"
 )
 
 // TestHealthChecks causes failures on three hosts. Each is a problem with its cause, a metric and an event, and ends.
 func TestHealthChecks(t *testing.T) {
 	a, b, c := machines(t)
+	process.Need(t, "chattr")
 	const voters = "1=10.77.2.1:9419,2=10.77.2.2:9419"
 	for _, m := range []machine{a, b} {
 		m.sh("mkdir -p /mnt/meta; mount -t tmpfs -o size=400M tmpfs /mnt/meta")

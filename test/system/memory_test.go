@@ -166,7 +166,7 @@ func TestLittleMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("loads larger than memory take minutes; -short leaves them out")
 	}
-	c := start(t, "--goal", fmt.Sprint(seeds.Count(1, 2)))
+	c := start(t)
 	for _, way := range []struct {
 		mib     int
 		options string

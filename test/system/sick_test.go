@@ -165,7 +165,8 @@ func slowServer(t *testing.T) {
 // hungDisk: open files that are synced all the time leave the disk, and get their second copy elsewhere.
 func hungDisk(t *testing.T) {
 	s := newSite(t, func(m machine) {
-		if out, err := m.Run("sh", "-ec", "mkdir "+sickDir+"; truncate -s 400M /mnt/image; mkfs.ext4 -q /mnt/image; mount -o loop /mnt/image "+sickDir); err != nil {
+		m.sh("mkdir " + sickDir + "; truncate -s 400M /mnt/image; mkfs.ext4 -q /mnt/image")
+		if out, err := m.Run("mount", "-o", "loop", "/mnt/image", sickDir); err != nil {
 			t.Skip("no loop device: ", out)
 		}
 	})

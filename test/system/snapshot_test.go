@@ -101,6 +101,7 @@ func TestSnapshotAsMooseFS(t *testing.T) {
 type sharer struct {
 	t      *testing.T
 	c      *cluster
+	seed   uint64
 	rng    *rand.Rand
 	mounts []string
 	files  map[string][]byte // by path below the mounts, from their origin on
@@ -112,12 +113,12 @@ func (s *sharer) mnt() string { return s.mounts[s.rng.IntN(len(s.mounts))] }
 
 func (s *sharer) pick() string { return slices.Sorted(maps.Keys(s.files))[s.rng.IntN(len(s.files))] }
 
-// origin is the offset from which a file is used. Only a long run uses the whole first chunk of the large one.
+// origin is the offset from which a file is used. Only even seeds use the whole first chunk of the large one.
 func (s *sharer) origin(name string) int64 {
 	if filepath.Base(name) != "big" {
 		return 0
 	}
-	return int64(seeds.Count(chunk.Size-100_000, 0))
+	return int64(s.seed%2) * (chunk.Size - 100_000)
 }
 
 // write changes a file somewhere, mostly at the end of its first chunk.
@@ -221,7 +222,7 @@ func TestSnapshotStorm(t *testing.T) { seeds.Run(t, testSnapshotStorm) }
 func testSnapshotStorm(t *testing.T, seed uint64) {
 	steps := seeds.Count(130, 400)
 	c := start(t)
-	s := &sharer{t: t, c: c, rng: rand.New(rand.NewPCG(seed, 0)), mounts: []string{c.mnt, c.second()}, files: map[string][]byte{}, trees: []string{"t0"}}
+	s := &sharer{seed: seed, t: t, c: c, rng: rand.New(rand.NewPCG(seed, 0)), mounts: []string{c.mnt, c.second()}, files: map[string][]byte{}, trees: []string{"t0"}}
 	c.sh("mkdir -p $M/t0/d; touch $M/t0/a $M/t0/b $M/t0/d/c; truncate -s " + fmt.Sprint(chunk.Size-1000) + " $M/t0/d/big")
 	for _, name := range []string{"t0/a", "t0/b", "t0/d/c"} {
 		s.files[name] = nil
