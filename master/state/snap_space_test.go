@@ -8,12 +8,12 @@ import (
 
 func TestInheritedChunkIsFreedWithItsLastSnap(t *testing.T) {
 	c := newScene(t, true)
-	c.make("d/", "d/f")
-	file := c.at("d/f")
+	c.make("/d/", "/d/f")
+	file := c.at("/d/f")
 	c.write(file, 100)
-	older := c.takeSnap("d")
+	older := c.takeSnap("/d")
 	c.do(&SetAttr{Ino: file, Valid: inode.SetMode})
-	newer := c.takeSnap("d")
+	newer := c.takeSnap("/d")
 	c.do(&SetAttr{Ino: file, Valid: inode.SetSize})
 	for chunks, ids := range [][]inode.SnapID{{newer}, {older, newer}} {
 		count := SpaceCount{IDs: ids}
