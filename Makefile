@@ -97,7 +97,7 @@ ALL     := ./test/system ./segment ./master ./client ./test/ha ./test/posix ./te
 test: needs build lint
 	$(MAKE) --no-print-directory -j2 test-packages test-csi test-racing
 
-# The compiler, the linker and the tests would spend a quarter of their time in collecting small heaps.
+# The compiler, the linker and the tests would spend much time in collecting small heaps.
 test: export GOGC = 400
 # Package rapid would draw a new seed in each run.
 test quick: export RAPID_SEED = 1
@@ -337,8 +337,8 @@ bench-hdd: build
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/harddisks ./perf/harddisks
 	bin/harddisks --varve $(BIN) $(ARGS)
 
-# Renews the marked sections of BENCHMARKS.md, the README's tables and the chart; as root, on an idle machine. It takes
-# about 20 minutes, 16 GB of memory and 30 GB in /var/tmp. PARTS chooses among ssd, mounts, hdd and failover, and ARGS adds
+# Renews the marked sections of BENCHMARKS.md, the README's tables and the chart; as root, on an idle machine. It needs
+# much memory, and room in /var/tmp. PARTS chooses among ssd, mounts, hdd and failover, and ARGS adds
 # options to their commands. What an earlier part has rewritten does not make the version dirty.
 .PHONY: figures
 figures: export VERSION = $(shell packaging/version.sh :!BENCHMARKS.md :!README.md :!docs/figures.svg)
