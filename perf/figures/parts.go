@@ -17,7 +17,7 @@ type row struct {
 	headline bool // the README has it; other rows only if Varve is slower
 }
 
-const takeover = "bin/takeover --what kill --key --sessions 1000 --files 3000 --rounds 3 --calm 10s"
+const takeover = "bin/takeover --what kill --key --sessions 200 --files 3000 --rounds 3 --calm 10s"
 
 var parts = []part{
 	{name: "ssd", title: "SSD", compares: true, rows: ssdRows, table: ssdTable, commands: []string{
