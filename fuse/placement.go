@@ -15,22 +15,19 @@ import (
 // So /proc is asked only:
 //
 //   - with O_APPEND, if the offset is not where the kernel would append;
-//   - for the first writes after another mount may have changed the size, if their offset can be the kernel's size;
-//   - for later ones, if their offset is known to be that, and the file has another size;
+//   - for the first write after another mount may have changed the size;
+//   - for later ones, if their offset can come from the kernel's size, and the file may have another size;
 //   - for every write, once the handle was seen with one of those flags.
 type placement struct {
 	mu      sync.Mutex // held while /proc is asked, since the answer counts for the other parts of that call
 	lag     int64      // of the kernel's size behind the file's, at the last append
 	top     int64      // the greatest end of a WRITE in this epoch; the kernel's size is no less, or right
 	changes uint32     // of the file's epoch, as last seen
-	asks    int        // so many more writes are looked at
+	first   bool       // no write of this epoch has been looked at
 	hidden  bool       // /proc has not shown a write of this epoch
 	flagged bool
 	submits bool // it has had the flags in io_submit(2), where they cannot always be read
 }
-
-// asksPerEpoch is how many writes without O_APPEND are looked at after another mount has had the file.
-const asksPerEpoch = 8
 
 // wrote notes that n bytes of a WRITE for off have gone to at.
 func (p *placement) wrote(off, at int64, n uint32) {
@@ -40,19 +37,23 @@ func (p *placement) wrote(off, at int64, n uint32) {
 }
 
 // doubts reports whether a WRITE's offset and flags may mislead. mu is held.
-func (p *placement) doubts(h *handle, off int64, appends bool) bool {
+func (p *placement) doubts(h *handle, in *gofuse.WriteIn, appends bool) bool {
+	off := int64(in.Offset)
 	switch {
-	case p.flagged, p.asks > 0 && p.top == 0:
+	case p.flagged, p.first:
 		return true
 	case !appends && (p.changes == 0 || p.hidden || off < p.top):
 		return false
 	}
 	size, shared := h.file.KnownSize()
-	if !appends && p.asks == 0 {
-		low, high := h.open.LockedSize()
-		return !shared && off != size && low == off && high == off
+	if appends {
+		return shared || off != size && off != size-p.lag
 	}
-	return shared || off != size && (!appends || off != size-p.lag)
+	low, high := h.open.LockedSize()
+	if off < low || off > high && !isDirect(in) { // the parts of a direct write come in any order
+		return false
+	}
+	return shared || off != size && (low != size || high != size)
 }
 
 // appends reports whether a WRITE appends. That holds within the client's epoch, or in any if that is 0. It fails
@@ -65,15 +66,13 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if epoch = h.file.Epoch(); epoch-1 != p.changes {
-		p.changes, p.asks, p.top, p.hidden = epoch-1, asksPerEpoch, 0, false
+		p.changes, p.first, p.top, p.hidden = epoch-1, true, 0, false
 	}
-	if !p.doubts(h, int64(in.Offset), appends) {
+	if !p.doubts(h, in, appends) {
 		return appends, epoch, nil
 	}
 	writes, locked := proc.WritesOf(in.Pid)
-	if p.asks = max(p.asks-1, 0); len(writes) == 0 && !locked {
-		p.asks, p.hidden = 0, true
-	}
+	p.first, p.hidden = false, p.hidden || len(writes) == 0 && !locked
 	for _, w := range writes {
 		// The thread of an asynchronous write may have gone on to another call.
 		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(h.Ino), data[0])) {

@@ -138,7 +138,7 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 			h.open.Inherit(saved)
 		}
 		h.tool.Keep(left.Tools[uint64(fh)])
-		h.placement.asks = asksPerEpoch
+		h.placement.first = true
 		f.open.put(fh, h)
 		if node := uint64(h.Ino); !left.Suspended && h.writable() && f.failed.get(node) == nil { // a rollback may follow
 			f.writeFailed(node, math.MaxUint64, gofuse.EIO)

@@ -23,8 +23,8 @@ import (
 //
 // A rollback gets EINTR, which the kernel ignores. A program that got it by mistake would know, and can try again.
 
-// rollsBack reports whether a SETATTR is such a rollback. If it may be one but names the size that the file has, set loses
-// that size: a truncation would change only the time now, and a moment later it might cut off an append.
+// rollsBack reports whether a SETATTR is such a rollback. If it may be one but the file is no longer, the file is extended
+// here, and set loses the size: a moment later a truncation might cut off an append.
 func (f *fileSystem) rollsBack(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) bool {
 	if in.Valid&^(gofuse.FATTR_LOCKOWNER|gofuse.FATTR_KILL_SUIDGID) != gofuse.FATTR_SIZE|gofuse.FATTR_FH {
 		return false
@@ -47,13 +47,15 @@ func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn, 
 		return false
 	}
 	n, err := f.client.GetAttr(ctx, h.Ino)
-	if err != nil || n.Attr.Size < in.Size {
+	if err != nil || n.Attr.Size < in.Size && h.file.Allocate(ctx, 0, int64(in.Size)-1, 1) != nil {
 		return false
 	}
-	if n.Attr.Size == in.Size {
+	if n.Attr.Size <= in.Size {
 		set.Valid = set.Valid&^wire.SetSize | wire.SetMtimeNow
 		return false
 	}
+	f.inodes.Question(h.Ino, isize.Truncate, &in.InHeader) // notes that the SETATTR before this one is over
+
 	_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader))) // for a second attempt
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -80,6 +81,29 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 				appender.Wait()
 			}
 			wantText(t, b.Path, strings.Repeat("r", records))
+		})
+
+		// A stat raises the kernel's size after the write has read it.
+		eachCall(t, p, "aio,EFAULT/O_DIRECT$", func(t *testing.T, r *calls.Row, a, b *calls.File) {
+			const records = 300
+			var others sync.WaitGroup
+			var over atomic.Bool
+			defer others.Wait()
+			defer over.Store(true)
+			others.Go(func() {
+				for !over.Load() {
+					if _, err := a.Do(r, calls.Args{N: 4096}); err != nil {
+						t.Error(err)
+						return
+					}
+				}
+			})
+			log := open(t, b.Path, os.O_WRONLY|os.O_APPEND)
+			for i := range int64(records) {
+				_, err := log.WriteString("r")
+				must(t, err)
+				want(t, "size", stat(t, a.Path).Size, i+1)
+			}
 		})
 
 		// A program's own truncation to that size counts, also right after a failed write.
@@ -166,6 +190,21 @@ func TestAppendsByFlag(t *testing.T) {
 		_, err := unix.Pwritev2(int(f.Fd()), [][]byte{[]byte("!")}, 0, unix.RWF_APPEND)
 		must(t, err)
 		wantText(t, b, strings.Repeat("a", 50)+strings.Repeat("b", 11)+"!")
+	})
+	t.Run("BesideAnotherWriter", func(t *testing.T) {
+		const turns, far = 100, 64 << 20
+		a, b := p.at("shared")
+		write(t, a, "")
+		f, g := open(t, a, os.O_WRONLY), open(t, b, os.O_WRONLY)
+		for off := range int64(turns) {
+			_, err := g.WriteAt([]byte("b"), far+off)
+			must(t, err)
+			_, err = f.WriteAt([]byte("a"), off)
+			must(t, err)
+		}
+		_, err := unix.Pwritev2(int(f.Fd()), [][]byte{[]byte("!")}, 0, unix.RWF_APPEND)
+		must(t, err)
+		want(t, "size", stat(t, b).Size, far+turns+1)
 	})
 	t.Run("AfterOverwrites", func(t *testing.T) {
 		a, b := p.at("mixed")

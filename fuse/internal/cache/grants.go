@@ -57,6 +57,7 @@ type Question struct {
 	o       *Inode // nil: it is not open
 	notices uint64
 	size    isize.Request
+	queued  *OwnCall // a Refresh that was not awaited, since the asker might hold the inode's lock
 }
 
 // Question notes that the attributes of an inode are about to be read for the kernel.

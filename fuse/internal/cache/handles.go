@@ -30,6 +30,7 @@ func (o *Inode) count(h *state.Handle, d int) {
 	add(&o.handles.readers, !h.Direct && mode != unix.O_WRONLY)
 	add(&o.handles.appenders, h.Direct && mode != unix.O_RDONLY && h.Flags&unix.O_APPEND != 0)
 	add(&o.size.Writers, !h.Direct && mode != unix.O_RDONLY)
+	add(&o.size.Direct, h.Direct && mode != unix.O_RDONLY)
 	add(&o.size.Mappable, mode == unix.O_RDWR)
 }
 

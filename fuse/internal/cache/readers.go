@@ -2,6 +2,7 @@ package cache
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 
 const (
 	// readersKept is how many threads are remembered for an inode.
-	readersKept = 16
+	readersKept = 256
 	// graceTime is processor time in which a reader surely gets from its pages to the size.
 	graceTime = 50 * time.Microsecond
 )
@@ -63,8 +64,12 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 	readers := slices.DeleteFunc(slices.Clone(o.threads.readers), func(t uint32) bool { return t == asker })
 	o.mu.Unlock()
 	since := map[uint32]time.Duration{}
+	var ended []uint32
 	wentOn := func(thread uint32) bool {
 		if caller.Waits(ctx); !proc.Runnable(thread) {
+			if errors.Is(unix.Kill(int(thread), 0), unix.ESRCH) {
+				ended = append(ended, thread)
+			}
 			return true
 		}
 		now, known := proc.RunTime(thread)
@@ -79,6 +84,7 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 	})
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.threads.readers = slices.DeleteFunc(o.threads.readers, func(t uint32) bool { return slices.Contains(ended, t) })
 	if o.pages.pending == 0 { // else a drop can take the page at any time
 		o.size.Drained(dropped)
 	}

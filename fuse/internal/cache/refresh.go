@@ -223,7 +223,11 @@ func (n *Invalidator) refreshFor(ctx context.Context, q *Question) bool {
 		return q.kind == isize.Unlocked || proc.HoldsNoFileLock(q.Asker.Pid) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
 	})
 	poll(ctx, c.done, Patience, func() bool { return c.blocked() && !q.o.sizeNow().Changing() && !unlocked() })
-	return c.over() && c.err == nil
+	if !c.over() {
+		q.queued = c
+		return false
+	}
+	return c.err == nil
 }
 
 // raiseForRead is isize.Refresh for a READ. The holder of the inode's lock may be waiting for its pages, and so may the

@@ -36,6 +36,10 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 	for {
 		switch n.nextStep(ctx, q, a) {
 		case isize.Answer:
+			if c := q.queued; c != nil && c.answered.Load() != nil && o.MayEndBefore(a.Size) {
+				// It has got the lock, so the asker has not. It may set a size from before a was loaded.
+				n.refreshFor(ctx, &Question{Asker: q.Asker, kind: isize.Unlocked, o: o})
+			}
 			return q.kind != isize.SetAttr && q.kind != isize.Truncate || q.commit(a)
 		case isize.Reload:
 			return false
@@ -101,12 +105,8 @@ func (q *Question) commit(a isize.Attr) (ok bool) {
 // ForgetSize notes that the kernel may have any size and mode.
 func (o *Inode) ForgetSize() { o.withoutRaise(o.size.Forget) }
 
-// LockedSize returns bounds of the kernel's size, in a request for which the kernel holds the inode's lock.
-func (o *Inode) LockedSize() (low, high int64) {
-	s := o.sizeNow()
-	s.Ask(isize.Truncate, 0) // earlier writes have raised it by now
-	return s.Bounds()
-}
+// LockedSize is isize.State.LockedBounds, in a request for which the kernel holds the inode's lock.
+func (o *Inode) LockedSize() (low, high int64) { return o.sizeNow().LockedBounds() }
 
 // MayHoldMore says whether pages may have bytes past the kernel's size. The inode is nil if it is not open.
 func (o *Inode) MayHoldMore() bool { return o != nil && o.PageCached() && o.sizeNow().Disturbed() }

@@ -43,6 +43,7 @@ type Request struct {
 	reloads, revalidations uint8
 	taken                  uint16 // a bit for each Step
 	ready                  bool   // the kernel has the attributes, or later ones
+	undone                 bool   // a SETATTR may lower the size after its Raise
 }
 
 // first says whether a step is yet to be taken, and notes that it is.
@@ -85,8 +86,8 @@ func (s *State) overtaken(r *Request, size int64) bool { return r.gen != s.gen &
 func (s *State) Attrs(r *Request, a Attr) Step {
 	stat := r.kind == Stat || r.kind == Unlocked
 	outdated := a.Size < s.high || s.NoRaise && a.Size > s.low || !s.checksBy(a) // no Raise mends that
-	// A writer may have taken the size already, to append there or to clear a hole. A SETATTR may be about to set it.
-	needsLock := a.Size > s.settled() && (s.disturbed && s.Writers > 0 || s.pending.exact)
+	// A writer may have taken the size already, to append, to clear a hole or to roll back. A SETATTR may be about to set it.
+	needsLock := a.Size > s.settled() && (s.disturbed && s.writable() || s.pending.exact)
 	switch overtaken := s.overtaken(r, a.Size); {
 	case r.ready:
 		return Answer
@@ -123,6 +124,7 @@ func (s *State) grow(r *Request, a Attr) Step {
 		s.exposes(a.Size)
 	}
 	s.answer(r, a)
+	r.undone = s.pending.exact && s.pending.size < a.Size
 	return Raise
 }
 
@@ -135,6 +137,9 @@ func (s *State) mayLack(r *Request) bool {
 func (s *State) answer(r *Request, a Attr) Step {
 	s.report(a.Size)
 	r.gen, s.high = s.gen, max(s.high, a.Size)
+	if r.kind == Locked {
+		s.floor = max(s.floor, s.low)
+	}
 	if r.kind == Stat && !s.pending.exact { // if all else has failed, the answer has to do it
 		s.access = a.Access
 	}
@@ -153,7 +158,12 @@ func (s *State) exposes(end int64) {
 
 // Raised ends a Raise.
 func (s *State) Raised(r *Request, size int64) {
-	s.reached(size)
+	if !r.undone {
+		s.reached(size)
+	}
+	if r.kind == Locked || !s.writable() {
+		s.floor = max(s.floor, s.low)
+	}
 	r.ready = true
 }
 

@@ -47,7 +47,7 @@ func (s *State) Changed(c Change) (from, to int64, grows bool) {
 		s.report(c.Size)
 		s.high, s.pending = max(s.high, c.End), update{thread: c.Thread, size: c.End, least: min(c.End, c.Size)}
 	}
-	s.wroteBack = false
+	s.floor, s.wroteBack = max(s.floor, min(c.End, s.settled())), false
 	return from, to, grows
 }
 

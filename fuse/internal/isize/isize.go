@@ -39,11 +39,15 @@ type State struct {
 	Unchecked bool // the kernel checks no permissions
 	NoRaise   bool // this kernel ignores a Raise
 	Writers   int  // handles that write through the page cache
+	Direct    int  // handles that write around it
 	Mappable  int  // handles that allow stores into a mapping
 
 	low, high int64 // bounds of the kernel's size, whichever of the answers under way it takes
 	access    Access
 	pending   update
+
+	// Raise and Revalidate take no lock, so its holder may go by a size outside those bounds. See LockedBounds.
+	floor, ceiling int64
 
 	latest int64  // the size that was last reported to the kernel
 	gen    uint32 // counts those reports
@@ -97,11 +101,12 @@ func (s *State) Open(a Attr, grew, shrank bool) {
 	if shrank {
 		s.high = Max
 	}
+	s.floor, s.ceiling = s.low, 0
 }
 
 // Forget notes that the kernel may have missed an answer, or takes one that was not prepared.
 func (s *State) Forget() {
-	s.low, s.high, s.access, s.pending, s.disturbed = 0, Max, unknown, update{}, true
+	s.floor, s.low, s.high, s.access, s.pending, s.disturbed = 0, 0, Max, unknown, update{}, true
 }
 
 // Disturb notes that another mount may change the file, or that pages are dropped.
@@ -112,6 +117,14 @@ func (s *State) Disturbed() bool { return s.disturbed }
 
 // Bounds returns those of the kernel's size.
 func (s *State) Bounds() (low, high int64) { return s.low, s.high }
+
+// LockedBounds returns those of the size that the holder of the inode's lock has read: an append goes there, and a failed
+// direct write truncates to it.
+func (s *State) LockedBounds() (low, high int64) {
+	locked := *s
+	locked.unlocked() // by the holder before
+	return s.floor, max(locked.high, s.ceiling)
+}
 
 // Changing says whether a request between Begin and End is in work.
 func (s *State) Changing() bool { return s.changes > 0 }
@@ -124,6 +137,8 @@ func (s *State) Harmless(a Attr) bool {
 // checksBy says whether the kernel's checks of permissions agree with a.
 func (s *State) checksBy(a Attr) bool { return s.Unchecked || s.access == a.Access }
 
+func (s *State) writable() bool { return s.Writers+s.Direct > 0 }
+
 // settled is a lower bound of the size that the next holder of the inode's lock finds.
 func (s *State) settled() int64 { return max(s.low, s.pending.least) }
 
@@ -131,6 +146,7 @@ func (s *State) settled() int64 { return max(s.low, s.pending.least) }
 func (s *State) report(size int64) {
 	s.gen++
 	s.latest, s.low, s.pending.least = size, min(s.low, size), min(s.pending.least, size)
+	s.floor = min(s.floor, size)
 }
 
 // Returned notes that a thread has left its last system call.
@@ -160,6 +176,7 @@ func (s *State) set(thread uint32, a Attr) {
 	drops := a.Size < s.high || s.disturbed && a.Size > s.low
 	s.report(a.Size)
 	s.high, s.pending = max(s.high, a.Size), update{thread, a.Size, a.Size, true, a.Access, drops}
+	s.floor, s.ceiling = a.Size, 0
 	if s.access != a.Access {
 		s.access = unknown
 	}
@@ -170,6 +187,9 @@ func (s *State) set(thread uint32, a Attr) {
 
 // Measured notes what the kernel has just now. No Raise may be under way.
 func (s *State) Measured(a Attr) {
+	if !s.pending.exact && s.writable() && a.Size < s.high {
+		s.ceiling = max(s.ceiling, s.high)
+	}
 	s.high = max(a.Size, s.pending.size)
 	if s.reached(a.Size); !s.pending.exact {
 		s.access = a.Access

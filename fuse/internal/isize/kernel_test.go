@@ -237,6 +237,16 @@ func (t *thread) appendDirect() {
 	t.endWrite()
 }
 
+// rollBack is fuse_direct_IO after EFAULT: it truncates to the size that it has read. The mount must know that size.
+func (t *thread) rollBack() {
+	t.lockInode(func(w *world, v *vars) { v.pos = w.kernel.size })
+	t.step("sends SETATTR, which is refused", func(w *world, v *vars) {
+		low, high := w.mount.state.LockedBounds()
+		w.check(low <= int64(v.pos) && int64(v.pos) <= high, wrongSize)
+		w.kernel.owner = 0
+	})
+}
+
 // endWrite is fuse_write_update_attr.
 func (t *thread) endWrite() {
 	t.step("raises the size, and unlocks the inode", func(w *world, v *vars) {

@@ -12,6 +12,7 @@ var allTriples = flag.Bool("triples", false, "explore all sets of three calls, w
 // The calls on this mount.
 var (
 	read = &program{"read", func(t *thread) { t.update(true); t.copyOut(0) }}
+	stat = &program{"stat", func(t *thread) { t.update(false) }}
 	// The kernel asks for nothing before a read that ends inside its size, nor before sendfile.
 	readInside = &program{"readInside", func(t *thread) { t.copyOut(0) }}
 	statSend   = &program{"statSend", func(t *thread) { t.update(false); t.copyOut(pageSize) }}
@@ -32,6 +33,7 @@ var (
 	}}
 	appendCached = &program{"appendCached", func(t *thread) { t.write(atEnd) }}
 	appendDirect = &program{"appendDirect", (*thread).appendDirect}
+	rollBack     = &program{"rollBack", (*thread).rollBack}
 	pwrite       = &program{"pwrite", func(t *thread) { t.write(3) }}
 	truncate     = &program{"truncate", func(t *thread) { t.setattr(Truncate, cut) }}
 	touch        = &program{"touch", func(t *thread) { t.setattr(SetAttr, func(*world) {}) }}
@@ -52,7 +54,7 @@ func other(name string, change func(w *world, v *vars)) *program {
 }
 
 var calls = []*program{
-	read, readInside, statSend, open, seekEnd, appendCached, appendDirect, pwrite, truncate, touch, store,
+	read, readInside, statSend, open, seekEnd, appendCached, appendDirect, pwrite, truncate, touch, store, rollBack,
 	otherAppend, otherTruncate, otherChmod,
 }
 
@@ -74,10 +76,11 @@ var (
 
 type scenario struct {
 	origin
-	calls []*program
+	calls  []*program
+	holder guess
 }
 
-func from(o origin, calls ...*program) scenario { return scenario{o, calls} }
+func from(o origin, calls ...*program) scenario { return scenario{o, calls, byProc} }
 
 func (s scenario) String() string {
 	for _, p := range s.calls {
@@ -90,8 +93,13 @@ func (s scenario) has(one ...*program) bool {
 	return slices.ContainsFunc(one, func(p *program) bool { return slices.Contains(s.calls, p) })
 }
 
-func (s scenario) explore(without ...Step) *exploration {
-	w := &world{kernel: kernel{size: s.kernel, valid: s.kernel == s.file}, mount: mount{state: Unknown()}}
+func (s scenario) explore(without ...Step) *exploration { return explore(s.world(without...)) }
+
+// hidden is s with programs that /proc does not show.
+func (s scenario) hidden(holder guess) scenario { return scenario{s.origin, s.calls, holder} }
+
+func (s scenario) world(without ...Step) *world {
+	w := &world{kernel: kernel{size: s.kernel, valid: s.kernel == s.file}, mount: mount{state: Unknown(), holder: s.holder}}
 	for i := range s.file {
 		w.put(i, 1)
 	}
@@ -102,13 +110,14 @@ func (s scenario) explore(without ...Step) *exploration {
 	state.Open(Attr{Size: int64(s.kernel)}, false, false)
 	state.disturbed = s.kernel != s.file
 	state.Writers, state.Mappable = pick(s.has(appendCached, pwrite, store), 1, 0), pick(s.has(store), 1, 0)
+	state.Direct = pick(s.has(appendDirect, rollBack), 1, 0)
 	for _, step := range without {
 		w.mount.without |= 1 << step
 	}
 	for i, p := range s.calls {
 		w.threads[i] = vars{at: p.start(), id: uint8(i + 1)}
 	}
-	return explore(w)
+	return w
 }
 
 // allowed are the two exceptions of the manual: see TestExceptions.
@@ -159,7 +168,7 @@ func TestEachStepIsNeeded(t *testing.T) {
 	}{
 		"a log shipper gets zeros on one mount": {from(cached, read, appendDirect), []Step{Drain}, zeros},
 		"tail gets zeros beside a stat":         {from(cached, read, open, otherAppend), []Step{Drain}, zeros},
-		"a stat uncovers a write in work":       {from(grown, read, readInside, appendDirect), []Step{Drop}, zeros},
+		"a stat uncovers a write in work":       {from(grown, read, readInside, appendDirect).hidden(always), []Step{Drop}, zeros},
 		"a mapping faults after fstat":          {from(grown, open, otherChmod), []Step{raiseForStat}, wrongSize},
 		"zeros stay cached after a stat":        {from(grown, open, read, otherAppend), []Step{raiseForStat}, stalePage},
 		"cat gets zeros after a truncation":     {from(cold, read, otherTruncate), []Step{Lower}, zeros},
@@ -190,4 +199,60 @@ func TestExceptions(t *testing.T) {
 	if from(cached, read, appendCached, store).explore().faults[zeros] == nil {
 		t.Error("a read beside the write-back of a growing file is no exception any more")
 	}
+}
+
+// A stat whose caller is hidden changes the size without the inode's lock. The mount still knows a rollback.
+func TestRollbackOfHiddenCaller(t *testing.T) {
+	for _, o := range origins {
+		for _, third := range []*program{otherAppend, otherTruncate, appendDirect, touch} {
+			s := from(o, rollBack, stat, third)
+			if steps := s.hidden(always).explore().faults[wrongSize]; steps != nil {
+				t.Errorf("%v\n%s", s, strings.Join(steps, "\n"))
+			}
+		}
+	}
+}
+
+// advance runs the first thread alone, up to the step of this name or to its end.
+func (w *world) advance(to string) *vars {
+	v := &w.threads[0]
+	for v.at != nil && v.at.key.name != to {
+		v.at = v.at.after(v.at.act(w, v))
+	}
+	return v
+}
+
+// Three more exceptions hold where /proc does not show a call. In each, two situations give the mount the same requests,
+// and what is right in one is wrong in the other.
+func TestExceptionsOfHiddenCallers(t *testing.T) {
+	t.Run("RWF_APPEND", func(t *testing.T) {
+		atOldEnd := &program{"pwrite", func(t *thread) { t.write(grown.kernel) }}
+		a, b := from(grown, appendCached, pwrite).world(), from(grown, atOldEnd, pwrite).world()
+		if a.advance("mount: gets WRITE").pos != b.advance("mount: gets WRITE").pos || a.kernel != b.kernel || a.mount != b.mount {
+			t.Error("an append can be told from a write at the kernel's size")
+		}
+		if a.advance("").placed == b.advance("").placed {
+			t.Error("they belong in the same place")
+		}
+	})
+	// A read and SEEK_END send the same GETATTR. One must wait for the inode's lock, and the other holds it.
+	t.Run("ReadBesideAppend", func(t *testing.T) {
+		if from(grown, read, appendCached).hidden(always).explore().faults[wrongRecord] == nil {
+			t.Error("a mount need not wait for the lock")
+		}
+		if from(grown, seekEnd, appendCached).hidden(never).explore().faults[deadlock] == nil {
+			t.Error("a mount can always wait for the lock")
+		}
+	})
+	// The size must grow if there is no reader, and must not while one holds the dropped page.
+	t.Run("PreemptedReader", func(t *testing.T) {
+		s := from(cached, read, open, otherAppend)
+		idle, reading := s.world(), s.world()
+		if reading.advance("copies up to the size").holds != cachedPage || idle.kernel != reading.kernel || idle.mount != reading.mount {
+			t.Error("a reader of a cached page leaves a trace")
+		}
+		if s.explore(Drain).faults[zeros] == nil {
+			t.Error("a mount need not wait for it")
+		}
+	})
 }

@@ -7,7 +7,17 @@ type mount struct {
 	revoking bool
 	raises   uint8  // under way
 	without  uint16 // a bit for each Step that it leaves out, and raiseForStat
+	holder   guess
 }
+
+// guess is how a mount decides whether the sender of a GETATTR holds the inode's lock. The request does not say.
+type guess uint8
+
+const (
+	byProc guess = iota
+	always
+	never
+)
 
 // raiseForStat stands for the Raise before an answer that is not for a read.
 const raiseForStat = Drain + 1
@@ -94,7 +104,7 @@ func (t *thread) prepare(forRead bool) {
 				if v.call == 0 {
 					v.request.Ready()
 				}
-				return v.call == 0 || w.kernel.owner == v.id
+				return v.call == 0 || w.mount.holder == byProc && w.kernel.owner == v.id || w.mount.holder == always && w.callBlocked(v)
 			})
 		case Revalidate:
 			t.startCall(revalidate)
