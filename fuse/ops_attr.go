@@ -95,8 +95,8 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
 	set := setAttr(in)
-	if f.rollsBack(ctx, in, &set) {
-		return gofuse.EINTR
+	if err := f.refuseRollback(ctx, in, &set); err != nil {
+		return abi.StatusOfInode(err)
 	}
 	if code = f.permitsSet(ctx, in); code != gofuse.OK {
 		return code

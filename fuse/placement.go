@@ -23,7 +23,7 @@ type placement struct {
 	lag     int64      // of the kernel's size behind the file's, at the last append
 	top     int64      // the greatest end of a WRITE in this epoch; the kernel's size is no less, or right
 	changes uint32     // of the file's epoch, as last seen
-	first   bool       // no write of this epoch has been looked at
+	first   bool       // no write of this epoch has succeeded
 	hidden  bool       // /proc has not shown a write of this epoch
 	flagged bool
 	submits bool // it has had the flags in io_submit(2), where they cannot always be read
@@ -33,7 +33,7 @@ type placement struct {
 func (p *placement) wrote(off, at int64, n uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lag, p.top = at-off, max(p.top, off+int64(n))
+	p.first, p.lag, p.top = false, at-off, max(p.top, off+int64(n))
 }
 
 // doubts reports whether a WRITE's offset and flags may mislead. mu is held.
@@ -72,7 +72,7 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 		return appends, epoch, nil
 	}
 	writes, locked := proc.WritesOf(in.Pid)
-	p.first, p.hidden = false, p.hidden || len(writes) == 0 && !locked
+	p.hidden = p.hidden || len(writes) == 0 && !locked
 	for _, w := range writes {
 		// The thread of an asynchronous write may have gone on to another call.
 		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(h.Ino), data[0])) {

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -23,46 +24,53 @@ import (
 //
 // A rollback gets EINTR, which the kernel ignores. A program that got it by mistake would know, and can try again.
 
-// rollsBack reports whether a SETATTR is such a rollback. If it may be one but the file is no longer, the file is extended
+// refuseRollback fails if a SETATTR is such a rollback. If it may be one but the file is no longer, the file is extended
 // here, and set loses the size: a moment later a truncation might cut off an append.
-func (f *fileSystem) rollsBack(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) bool {
+func (f *fileSystem) refuseRollback(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) error {
 	if in.Valid&^(gofuse.FATTR_LOCKOWNER|gofuse.FATTR_KILL_SUIDGID) != gofuse.FATTR_SIZE|gofuse.FATTR_FH {
-		return false
+		return nil
 	}
 	failed := f.failed.get(in.NodeId)
 	f.failed.remove(in.NodeId, failed)
-	if writes, known := proc.TruncatesInWrite(in.Pid); known {
-		return writes
+	switch writes, known := proc.TruncatesInWrite(in.Pid); {
+	case known && !writes:
+		return nil
+	case writes, f.inCallOf(failed, in.NodeId), proc.FateOfThread(in.Pid) == proc.Killed:
+		return status.Interrupted
 	}
-	return f.inCallOf(failed, in.NodeId) || proc.FateOfThread(in.Pid) == proc.Killed || f.namesOldSize(ctx, in, set)
+	return f.refuseOldSize(ctx, in, set)
 }
 
-// namesOldSize reports whether a truncation may be to the kernel's size, while the file is longer.
-func (f *fileSystem) namesOldSize(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) bool {
+// refuseOldSize fails if a truncation may be to the kernel's size, while the file is longer.
+func (f *fileSystem) refuseOldSize(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) error {
 	h := f.open.file(in.Fh)
 	if h == nil {
-		return false
+		return nil
 	}
 	if low, high := h.open.LockedSize(); int64(in.Size) < low || int64(in.Size) > high {
-		return false
+		return nil
 	}
 	n, err := f.client.GetAttr(ctx, h.Ino)
-	if err != nil || n.Attr.Size < in.Size && h.file.Allocate(ctx, 0, int64(in.Size)-1, 1) != nil {
-		return false
+	if err == nil && n.Attr.Size < in.Size {
+		err = h.file.Allocate(ctx, 0, int64(in.Size)-1, 1)
 	}
-	if n.Attr.Size <= in.Size {
+	if err != nil || n.Attr.Size <= in.Size {
 		set.Valid = set.Valid&^wire.SetSize | wire.SetMtimeNow
-		return false
+		return err
 	}
-	f.inodes.Question(h.Ino, isize.Truncate, &in.InHeader) // notes that the SETATTR before this one is over
-
-	_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader))) // for a second attempt
-	return true
+	// For a second attempt: the SETATTR before this one is over, and the kernel gets the size.
+	f.inodes.Question(h.Ino, isize.Truncate, &in.InHeader)
+	_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader)))
+	return status.Interrupted
 }
 
 // beforeTruncation keeps an ftruncate(2) that /proc does not show from being taken for a rollback.
 func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) {
-	if o := f.inodes.Get(a.Ino); !o.HasHandles() || !o.MayEndBefore(int64(a.Size)) || h.Pid != 0 && os.Geteuid() == 0 {
+	o := f.inodes.Get(a.Ino)
+	if !o.HasHandles() || h.Pid != 0 && os.Geteuid() == 0 {
+		return
+	}
+	if low, _ := o.LockedSize(); low >= int64(a.Size) {
 		return
 	}
 	if _, known := proc.TruncatesInWrite(h.Pid); !known {

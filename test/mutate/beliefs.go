@@ -5,9 +5,9 @@ func onMounts(pattern string) [][]string { return [][]string{{"./test/posix", "-
 // beliefMutations make stored bytes and rights depend on what a kernel believes.
 var beliefMutations = []aimed{
 	{mutation{"belief-rollback", "the rollback of a failed write truncates", "fuse/rollback.go",
-		"		return writes\n", "		return writes && false\n"}, onMounts("^TestFailedWriteCutsNothing$/visible")},
+		"case known && !writes:", "case known:"}, onMounts("^TestFailedWriteCutsNothing$/visible")},
 	{mutation{"belief-rollback-hidden", "it does so for callers that /proc does not show", "fuse/rollback.go",
-		" || f.namesOldSize(ctx, in, set)", ""}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
+		"return f.refuseOldSize(ctx, in, set)", "return nil"}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
 	{mutation{"belief-rollback-races", "their rollback cuts off an append of the same moment", "fuse/rollback.go",
 		"set.Valid&^wire.SetSize | ", "set.Valid | "}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
 	{mutation{"belief-rename-mapped", "a rename overtakes stores into a mapping", "fuse/ops_names.go",

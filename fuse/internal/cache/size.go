@@ -36,7 +36,7 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 	for {
 		switch n.nextStep(ctx, q, a) {
 		case isize.Answer:
-			if c := q.queued; c != nil && c.answered.Load() != nil && o.MayEndBefore(a.Size) {
+			if c := q.queued; c != nil && c.sealed.Load() && o.MayEndBefore(a.Size) {
 				// It has got the lock, so the asker has not. It may set a size from before a was loaded.
 				n.refreshFor(ctx, &Question{Asker: q.Asker, kind: isize.Unlocked, o: o})
 			}

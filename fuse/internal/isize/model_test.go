@@ -225,6 +225,7 @@ func (w *world) advance(to string) *vars {
 // Three more exceptions hold where /proc does not show a call. In each, two situations give the mount the same requests,
 // and what is right in one is wrong in the other.
 func TestExceptionsOfHiddenCallers(t *testing.T) {
+	// fuse_write_flags passes on no flag of the call but those for syncing. A mount could only refuse both writes.
 	t.Run("RWF_APPEND", func(t *testing.T) {
 		atOldEnd := &program{"pwrite", func(t *thread) { t.write(grown.kernel) }}
 		a, b := from(grown, appendCached, pwrite).world(), from(grown, atOldEnd, pwrite).world()
@@ -235,7 +236,8 @@ func TestExceptionsOfHiddenCallers(t *testing.T) {
 			t.Error("they belong in the same place")
 		}
 	})
-	// A read and SEEK_END send the same GETATTR. One must wait for the inode's lock, and the other holds it.
+	// A read and SEEK_END send the same GETATTR. One must wait for the inode's lock, and the other holds it. So do stat
+	// and the check of permissions in setxattr. Any cached handle can begin to append, by fcntl.
 	t.Run("ReadBesideAppend", func(t *testing.T) {
 		if from(grown, read, appendCached).hidden(always).explore().faults[wrongRecord] == nil {
 			t.Error("a mount need not wait for the lock")
@@ -244,7 +246,8 @@ func TestExceptionsOfHiddenCallers(t *testing.T) {
 			t.Error("a mount can always wait for the lock")
 		}
 	})
-	// The size must grow if there is no reader, and must not while one holds the dropped page.
+	// The size must grow if there is no reader, and must not while one holds the dropped page. To fill the page in place
+	// does not help: fuse_notify_store raises the size before it copies.
 	t.Run("PreemptedReader", func(t *testing.T) {
 		s := from(cached, read, open, otherAppend)
 		idle, reading := s.world(), s.world()

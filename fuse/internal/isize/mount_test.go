@@ -104,7 +104,8 @@ func (t *thread) prepare(forRead bool) {
 				if v.call == 0 {
 					v.request.Ready()
 				}
-				return v.call == 0 || w.mount.holder == byProc && w.kernel.owner == v.id || w.mount.holder == always && w.callBlocked(v)
+				return v.call == 0 || w.mount.holder == byProc && w.kernel.owner == v.id ||
+					w.mount.holder == always && w.callBlocked(v)
 			})
 		case Revalidate:
 			t.startCall(revalidate)
