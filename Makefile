@@ -169,7 +169,7 @@ migration: needs
 # Upgrades a cluster of each release under load, and uses and reloads its mounts. "make test" does so for the last one.
 .PHONY: upgrades
 upgrades: needs
-	$(FULL) $(GOTEST) -count=1 -p 1 -timeout 1h -run '^Test(Upgrade|SnapsWithReleasedMounts|Takeover.*)$$' ./test/ha ./test/system
+	$(FULL) $(GOTEST) -count=1 -p 1 -timeout 1h -run '^Test(Upgrade|UpgradeToClusterNetwork|SnapsWithReleasedMounts|Takeover.*)$$' ./test/ha ./test/system
 
 # Mounts on demand through autofs, whose package must be installed and whose kernel module must be loaded.
 .PHONY: test-autofs

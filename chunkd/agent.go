@@ -3,7 +3,6 @@ package chunkd
 import (
 	"context"
 	"math/rand/v2"
-	"net"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -175,7 +174,9 @@ func (a *agent) session(ctx context.Context) error {
 			err = a.pass(ctx, c)
 		case <-t.C:
 			if err = a.pass(ctx, c); err == nil {
-				err = a.beat(ctx, c, a.s.site.Load().addTo(rates.beat()))
+				b := a.s.site.Load().addTo(rates.beat())
+				b.Addrs = a.s.addresses()
+				err = a.beat(ctx, c, b)
 			}
 			if err == nil {
 				err = load.tell(ctx, a, c)
@@ -211,9 +212,10 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	s.mu.Unlock()
 	at := s.site.Load()
 	m := wire.Register{
-		Server: s.shelf.server, Addr: a.dataAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
+		Server: s.shelf.server, Addr: s.primaryAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
 		Labels: at.labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(), Host: s.cfg.Host,
 		Name: s.cfg.Name, Rack: at.rack, EncryptData: s.cfg.Encrypt != link.EncryptNone, Mark: s.mark.get(),
+		Addrs: s.addresses(),
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -273,24 +275,6 @@ func (s *Server) masterTime() (earliest time.Time) {
 		return here
 	}
 	return earliest
-}
-
-// dataAddr is where clients are to find the data port. Without a configured
-// address it is the one that the master is reached from.
-func (a *agent) dataAddr(c *link.Conn) string {
-	if a.s.cfg.Advertise != "" {
-		return a.s.cfg.Advertise
-	}
-	host, port, err := net.SplitHostPort(a.s.Addr().String())
-	if err != nil {
-		return a.s.Addr().String()
-	}
-	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
-		if local, ok := c.LocalAddr().(*net.TCPAddr); ok {
-			host = local.IP.String()
-		}
-	}
-	return net.JoinHostPort(host, port)
 }
 
 // join takes on the cluster's identity at the first registration and refuses

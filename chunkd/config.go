@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"time"
 	"unicode"
@@ -12,6 +13,7 @@ import (
 	"github.com/varvefs/varve/internal/auth"
 
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/wire"
 )
 
 // Config is what a chunkserver is told at start.
@@ -48,6 +50,12 @@ type Config struct {
 
 	// Encrypt says which connections with mounts and other chunkservers are encrypted, beside those that they ask for.
 	Encrypt link.Encryption
+
+	// Addresses are announced beside the primary one, as host:port. Without them and without Advertise, the server
+	// announces all on which it listens.
+	Addresses []string
+	// ClusterNetwork has the subnets in which other chunkservers are called while that works.
+	ClusterNetwork []netip.Prefix
 
 	// Rebalance is the percentage of their time for which disks move chunks to even out; 0: they do not.
 	Rebalance int
@@ -104,6 +112,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if err := checkRack(c.Rack); err != nil {
 		return c, err
+	}
+	if most := wire.MaxAddresses / 2; len(c.Addresses) > most {
+		return c, fmt.Errorf("chunkd.addresses has %d addresses; list at most %d", len(c.Addresses), most)
 	}
 	if len(c.Key) == 0 && c.Keys == nil {
 		return c, errors.New("no cluster key")

@@ -14,6 +14,7 @@ import (
 
 const (
 	peerRetry = 300 * time.Millisecond // after a failed dial, calls fail at once for this long
+	peerGrace = 5 * time.Minute        // for the orders that still use a connection which was replaced
 	peerQueue = 16 << 20               // bytes that may wait for a dial
 	peerMany  = 256                    // more peers than this: forget the dead ones
 	copyPeer  = -1                     // peerKey.rest of connections for Replicate
@@ -160,10 +161,8 @@ func (p *peer) do(bytes int, f func(*link.Conn, error)) {
 }
 
 func (p *peer) dial() {
-	ctx, cancel := context.WithTimeout(context.Background(), p.owner.timeout)
-	defer cancel()
 	cfg := p.owner.cfg
-	cfg.Peer, cfg.SmallPackets = p.to.Server.String(), p.owner.health.SmallPackets(p.to)
+	cfg.HandshakeTimeout, cfg.SmallPackets = p.owner.timeout, p.owner.health.SmallPackets(p.to)
 	cfg.Encrypt = max(cfg.Encrypt, p.encrypt)
 	var c *link.Conn
 	var err error
@@ -171,7 +170,7 @@ func (p *peer) dial() {
 		err = p.owner.health.Blocked(p.to)
 	}
 	if err == nil {
-		c, err = link.Dial(ctx, "tcp", p.to.Addr, cfg, nil)
+		c, err = link.DialServer(context.Background(), p.to, cfg)
 	}
 	if err != nil {
 		p.owner.health.Doubt(p.to)
@@ -192,6 +191,43 @@ func (p *peer) dial() {
 	if c != nil && p.owner.isClosed() {
 		c.Close()
 	}
+}
+
+// replace makes a new connection in place of old, and fails no call. For a chain, new writes wait until those on old
+// are answered, so that they keep their order. That takes no longer than limit.
+func (p *peer) replace(old *link.Conn, ordered bool, limit time.Duration) {
+	p.mu.Lock()
+	if p.dialing || p.conn != old {
+		p.mu.Unlock()
+		return
+	}
+	p.dialing = true
+	p.mu.Unlock()
+	for end := time.Now().Add(limit); ordered && old.Pending() > 0; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			old.Abort(status.Errorf(status.Timeout, "%s has not answered for %v", p.to.Addr, limit))
+		}
+	}
+	p.dial()
+}
+
+// leaveFallback is routes.Config.Leave.
+func (s *Server) leaveFallback(old *link.Conn) {
+	s.peers.mu.Lock()
+	defer s.peers.mu.Unlock()
+	for k, p := range s.peers.all {
+		if p.live.Load() == old {
+			go p.replace(old, k.rest >= 0, s.cfg.HopTimeout)
+		}
+	}
+	go func() {
+		defer old.Close()
+		select {
+		case <-time.After(peerGrace):
+		case <-old.Done():
+		case <-s.ctx.Done():
+		}
+	}()
 }
 
 // idle tells whether nothing is lost when the peer is forgotten.

@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/chunkd/replica"
 	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/routes"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -40,6 +41,7 @@ type Server struct {
 	reserved reservations
 	backlog  *backlog
 	peers    *peers
+	routes   *routes.Table
 	health   *health.Monitor
 	lending  lending
 	ln       *link.Server
@@ -63,8 +65,9 @@ type Server struct {
 	once    sync.Once
 	closed  error // result of Close
 
-	mu     sync.Mutex // guards shelf.cluster and what follows
-	broken map[chunk.ID]damageKind
+	mu      sync.Mutex // guards shelf.cluster and what follows
+	broken  map[chunk.ID]damageKind
+	primary string // see primaryAddr
 }
 
 // Start opens the disks, listens, and begins to register with the masters. It
@@ -103,6 +106,11 @@ func Start(cfg Config) (*Server, error) {
 	cfg.Metrics.GetOrCreateGauge("varve_chunkd_recode_buffer_bytes", func() float64 { return float64(s.recoding.inUse()) })
 	cfg.Metrics.GetOrCreateGauge(fmt.Sprintf(`varve_chunkd_info{server="%v"}`, s.ID()), func() float64 { return 1 })
 	lc.Want, lc.Name = wire.RoleChunkd, s.shelf.server.String
+	s.routes = routes.New(routes.Config{
+		Prefer: cfg.ClusterNetwork, Ask: s.askAddresses, Leave: s.leaveFallback,
+		Link: func() link.Config { return s.peers.cfg },
+	})
+	lc.Router = s.routes
 	s.health = health.New(lc)
 	s.health.Redial = s.redial
 	s.peers = newPeers(lc, cfg.DialTimeout, s.health)
@@ -125,6 +133,7 @@ func Start(cfg Config) (*Server, error) {
 		s.wg.Go(s.rebalance)
 	}
 	s.wg.Go(func() { s.health.Run(s.ctx) })
+	s.wg.Go(func() { s.routes.Run(s.ctx, routesEvery) })
 	return s, nil
 }
 
@@ -189,6 +198,7 @@ func (s *Server) probe() {
 				d.probe()
 			}
 			s.revive()
+			s.checks.Report(checks.ClusterNetwork, s.checkNetwork())
 		}
 	}
 }

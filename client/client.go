@@ -21,6 +21,7 @@ import (
 	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/routes"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -57,6 +58,7 @@ type Client struct {
 	pager     cachePager
 	activity  *Activity
 	servers   *servers.Set
+	routes    *routes.Table
 	reporter  *health.Reporter
 	ownLink   atomic.Bool // health.Monitor.OwnLink, when last asked
 	watchdog  *health.Watchdog
@@ -162,6 +164,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	}
 	c.activity = newActivity()
 	c.table, c.accounts = newTable(c, most.Inodes), newAccounts(c)
+	c.routes = c.newRoutes()
 	c.servers = servers.New(c.linkConfig(wire.RoleChunkd), servers.Conns{Reads: int(most.ReadConns), Writes: int(most.WriteConns)})
 	c.servers.Patient = cfg.Background || patientDials
 	c.writeback.Routes = c.servers.Health()
@@ -237,6 +240,7 @@ func (c *Client) linkConfig(want wire.Role) link.Config {
 	if c.cfg.EncryptData {
 		cfg.Encrypt = link.EncryptAll
 	}
+	cfg.Router = c.routes
 	if c.identity != nil {
 		f := c.identity.accepted.Load()
 		cfg.Credential, cfg.Pin = &f.Key, f.Pin

@@ -13,6 +13,7 @@ func (c *Client) watchServers() {
 	monitor := c.servers.Health()
 	monitor.Redial = c.redial
 	c.spawn(func() { monitor.Run(c.ctx) })
+	c.spawn(func() { c.routes.Run(c.ctx, routesEvery) })
 	c.spawn(func() { c.watchdog.Run(c.ctx) })
 	c.spawn(func() {
 		t := time.NewTicker(health.ReportEvery)

@@ -136,7 +136,8 @@ func (s *Setting) Type() string {
 // Validate applies the setting's check: "a|b|c" one of these words, "1..9" a
 // range of whole numbers, "8MiB.." a least size, "1s..1h" a range of durations,
 // "0,1s..1h" such a range or 0, "addrs PORT" a list of HOST:PORT, in which it puts
-// the port where there is none, "voters" one of NUMBER=HOST:PORT, "prefixes" one of ADDRESS/BITS.
+// the port where there is none, "voters" one of NUMBER=HOST:PORT, "prefixes" one of ADDRESS/BITS, "networks" one
+// of subnets.
 func (s *Setting) Validate() error {
 	switch {
 	case s.Check == "":
@@ -151,6 +152,17 @@ func (s *Setting) Validate() error {
 	case s.Check == "voters":
 		_, err := ParseVoters(s.value.Interface().([]string))
 		return err
+	case s.Check == "networks":
+		list := s.value.Addr().Interface().(*[]string)
+		var subnets []string
+		for text := range strings.FieldsSeq(strings.ReplaceAll(strings.Join(*list, " "), ",", " ")) {
+			if p, err := netip.ParsePrefix(text); err != nil || p.IsSingleIP() {
+				return fmt.Errorf("%q is not a subnet; write for example 10.1.0.0/16 or fd00:1::/64", text)
+			}
+			subnets = append(subnets, text)
+		}
+		*list = append((*list)[:0:0], subnets...)
+		return nil
 	case s.Check == "prefixes":
 		for _, a := range s.value.Interface().([]string) {
 			if _, err := netip.ParsePrefix(a); err != nil {

@@ -67,7 +67,7 @@ type Chunkd struct {
 	Dirs        []string `toml:"dirs" default:"/var/lib/varve/chunks" help:"directories or block devices (/dev/...), one for each disk, to store chunks in; a device is used whole, without a file system; labels follow in brackets, as in '/srv/a [fast]'; * before one drains it"`
 	DirsFile    string   `toml:"dirs-file" default:"" help:"file with more entries of dirs, one a line, such as mfshdd.cfg; they replace its default"`
 	Listen      Addr     `toml:"listen" default:"0.0.0.0:9422" help:"listen for data here"`
-	Advertise   Addr     `toml:"advertise" default:"" help:"address at which mounts and other chunkservers reach this one; empty: that of its connection to the master, or the host's own if that is a loopback address"`
+	Advertise   Addr     `toml:"advertise" default:"" help:"primary address, which mounts and other chunkservers try first; empty: that of its connection to the master, or the host's own if that is a loopback address"`
 	Masters     []string `toml:"masters" default:"127.0.0.1:9420" check:"addrs 9420" help:"addresses of the masters' chunkserver port, HOST:PORT"`
 	HTTP        Addr     `toml:"http" default:"127.0.0.1:9428" help:"/metrics, /healthz, /readyz; 0.0.0.0:9428 for other hosts too; port 0: any; empty: none"`
 	Gossip      Addr     `toml:"gossip" default:"" help:"listen for gossip here (usually 0.0.0.0:9426), TCP and UDP; empty: none"`
@@ -86,6 +86,9 @@ type Chunkd struct {
 	Host        string   `toml:"host" default:"" help:"name of this machine: copies of a chunk go to different hosts; empty: the advertised IP address"`
 	Rack        string   `toml:"rack" default:"" help:"rack of this machine, as in r7 or dc1|row2|r7; empty: as 'varve topology' says"`
 	Labels      string   `toml:"labels" default:"" help:"labels of this server for storage classes: words or letters A to Z, separated by commas"`
+
+	Addresses      []string `toml:"addresses" default:"" check:"addrs 9422" help:"further addresses, HOST:PORT (9422), for peers that do not reach the primary one; empty: all on which it listens, or none if advertise is set"`
+	ClusterNetwork []string `toml:"cluster-network" default:"" check:"networks" help:"subnets for the traffic between chunkservers, as in 10.1.0.0/16; while they fail it takes the other addresses; empty: the primary addresses"`
 }
 
 // Mount is the section of 'varve mount'.

@@ -328,3 +328,10 @@ func over(req wire.Message, err error) error {
 	}
 	return fmt.Errorf("%T: %w (%w)", req, code, err)
 }
+
+// Pending counts the calls that have no reply yet.
+func (c *Conn) Pending() int {
+	c.calls.mu.Lock()
+	defer c.calls.mu.Unlock()
+	return len(c.calls.pending)
+}

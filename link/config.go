@@ -70,6 +70,10 @@ type Config struct {
 	Omit wire.Features
 	// HandshakeTimeout bounds the exchange of the keys' proofs; 0 is 5 s.
 	HandshakeTimeout time.Duration
+	// Connected, unless nil, is called between the making of the socket's connection and the handshake (Dial only).
+	Connected func()
+	// Router serves DialServer; nil: a chunkserver has only its primary address.
+	Router Router
 }
 
 // keyed returns c with Keys.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/internal/resolve"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // Dial connects to addr ("tcp" or "unix"), proves the key and returns a
@@ -30,6 +31,9 @@ func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Co
 		}
 		return nil, status.Errorf(code, "%v", err)
 	}
+	if cfg.Connected != nil {
+		cfg.Connected()
+	}
 	deadline, _ := ctx.Deadline()
 	nc.SetDeadline(deadline)
 	stop := context.AfterFunc(ctx, func() { nc.SetDeadline(time.Unix(1, 0)) })
@@ -47,4 +51,18 @@ func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Co
 	c.role = cfg.Want
 	c.start()
 	return c, nil
+}
+
+// Router connects to a chunkserver at one of its addresses. Config.HandshakeTimeout holds for each that it tries.
+type Router interface {
+	Dial(ctx context.Context, to wire.Replica, cfg Config) (*Conn, error)
+}
+
+// DialServer connects to a chunkserver, and to no other one that has its address.
+func DialServer(ctx context.Context, to wire.Replica, cfg Config) (*Conn, error) {
+	cfg.Want, cfg.Peer = wire.RoleChunkd, to.Server.String()
+	if cfg.Router != nil {
+		return cfg.Router.Dial(ctx, to, cfg)
+	}
+	return Dial(ctx, "tcp", to.Addr, cfg, nil)
 }

@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -28,6 +29,8 @@ type Config struct {
 	Peers    map[uint64]string
 	RaftAddr string
 	HTTPAddr string // of the web page, for status; "" for none
+
+	VIP []netip.Prefix // the virtual addresses, which this master does not announce as its own
 
 	Sync         string        // durability of the changelog: fsync (default) or quorum
 	ImageEvery   time.Duration // between two images of the tree; default 1 h

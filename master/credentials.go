@@ -161,7 +161,7 @@ func (l *loop) credentialOrder(q *request) credentials.Order {
 			return
 		}
 		l.answer(q, &wire.CredentialReply{
-			Credential: *info, Cluster: l.st.Cluster(), Masters: l.masters(),
+			Credential: *info, Cluster: l.st.Cluster(), Masters: l.masters(q),
 			Pin: l.cfg.Keys.Now().InUse().Pin.String(),
 		}, nil)
 	}}

@@ -31,7 +31,7 @@ func (l *loop) enrol(q *request, m *wire.Enrol) {
 			l.refuse(q, notLeading) // only hosts that the exports name learn the addresses of the masters
 			return
 		}
-		l.reply(q, l.whoReply())
+		l.reply(q, l.whoReply(q))
 		return
 	}
 	dir, err := l.credentials.Consider(a)
@@ -49,7 +49,7 @@ func (l *loop) enrol(q *request, m *wire.Enrol) {
 				l.refuse(q, err)
 				return
 			}
-			l.reply(q, l.whoReply())
+			l.reply(q, l.whoReply(q))
 		})
 	}
 }

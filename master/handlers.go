@@ -17,11 +17,11 @@ func (l *loop) who(q *request, m *wire.Who) {
 		return
 	}
 	if l.helm.Ready() || m.WaitMillis == 0 || l.waits.Count(wait.For(wait.Leader)) >= maxAsking {
-		l.reply(q, l.whoReply())
+		l.reply(q, l.whoReply(q))
 		return
 	}
 	limit := time.Duration(min(m.WaitMillis, 10_000)) * time.Millisecond
-	l.waits.UntilDeadline(wait.For(wait.Leader), l.nanos()+int64(limit), func() { l.reply(q, l.whoReply()) })
+	l.waits.UntilDeadline(wait.For(wait.Leader), l.nanos()+int64(limit), func() { l.reply(q, l.whoReply(q)) })
 }
 
 // statFS answers wire.StatFS. Mounts compute the raw space from it; what df shows is the answer to wire.StatDir.

@@ -168,7 +168,7 @@ func (l *loop) askHandover(q *request, text []byte) {
 	}
 	l.slog.Info("handing over", "to", next.ID, "name", next.Name, "epoch", l.epoch)
 	l.events.Record(wire.Event{Kind: wire.EventMasterHandover, Subject: l.cfg.Name, Text: "to " + next.Name, By: q.by()})
-	l.answer(q, &wire.HandoverReply{ID: next.ID, Name: next.Name, Addr: next.Clients, Epoch: l.epoch}, nil)
+	l.answer(q, &wire.HandoverReply{ID: next.ID, Name: next.Name, Addr: l.masterAddr(q, &next.VoterBeat), Epoch: l.epoch}, nil)
 	life := l.helm.Life()
 	handOver := sync.OnceFunc(func() {
 		switch e := l.published.elections.Load(); {

@@ -123,7 +123,7 @@ func (l *loop) describeSelf() {
 		ID: l.cfg.ID, What: wire.VoterMaster, Name: l.cfg.Name, Version: l.cfg.Version, Pid: uint32(os.Getpid()),
 		Clients: l.cfg.reachable(l.cfg.ClientAddr), Chunkds: l.cfg.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
 		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: l.published.memory.Load(),
-		Failures: l.published.checks.Failures(),
+		Failures: l.published.checks.Failures(), Addrs: l.clientAddrs(),
 	}
 	l.published.self.Store(b)
 	cluster := l.st.Cluster()
@@ -155,21 +155,6 @@ func (c *Config) reachable(addr string) string {
 		}
 	}
 	return addr
-}
-
-// masters lists where mounts and tools find masters, this one first. Alone it
-// says nothing: whoever asks has found it.
-func (l *loop) masters() []string {
-	if l.net == nil {
-		return nil
-	}
-	list := []string{l.cfg.reachable(l.cfg.ClientAddr)}
-	for _, b := range l.net.Beats() {
-		if b.What == wire.VoterMaster && b.Clients != "" && !l.foreign(&b.VoterBeat) {
-			list = append(list, b.Clients)
-		}
-	}
-	return list
 }
 
 // foreign reports whether a voter of the settings has a tree that is not this cluster's. One that was removed, or

@@ -48,6 +48,10 @@ var requests = map[wire.Kind]*row{
 		allow:   mounts | chunkservers | readOnly | inGrace | anyMaster, confined: confine.NoInodes,
 	},
 	wire.KindProbe: {handler: direct(answerProbe), allow: mounts | chunkservers, confined: confine.NoInodes},
+	wire.KindAddresses: {
+		handler: message((*loop).serverAddresses),
+		allow:   mounts | chunkservers | readOnly | inGrace, confined: confine.NoInodes,
+	},
 	wire.KindFaults: {
 		handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace, confined: confine.NoInodes,
 	},

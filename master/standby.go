@@ -46,6 +46,6 @@ func (l *loop) caughtUp() {
 // maxAsking bounds the questions that wait; further ones are answered at once.
 const maxAsking = 10_000
 
-func (l *loop) whoReply() *wire.WhoReply {
-	return &wire.WhoReply{Leads: l.helm.Ready(), Epoch: l.epoch, Masters: l.masters()}
+func (l *loop) whoReply(q *request) *wire.WhoReply {
+	return &wire.WhoReply{Leads: l.helm.Ready(), Epoch: l.epoch, Masters: l.masters(q)}
 }

@@ -259,6 +259,8 @@ type ServerStatus struct {
 	Until       int64  `json:"maintenance_until,omitempty"` // 0: until somebody ends it
 
 	Drain string `json:"drain,omitempty"` // the state of its drain; DrainRemoved too if all its disks were drained
+
+	Addrs []string `json:"addresses,omitempty"` // that it announces; Addr may be among them
 }
 
 // DiskStatus is one disk of a chunkserver. State is ok, failed, slow, full, DiskOpening, DiskMissing or DiskOffline.

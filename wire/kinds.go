@@ -105,7 +105,9 @@ const (
 	KindThrottle    // master to mount
 	KindListCached  // master to mount
 	KindCachedPage
-	KindShed // master to mount
+	KindShed      // master to mount
+	KindAddresses // a chunkserver sends it, too
+	KindAddressesReply
 )
 
 // A chunkserver to the master and back.

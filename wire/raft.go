@@ -64,6 +64,8 @@ type VoterBeat struct {
 
 	Failures []checks.Failure
 	Digest   VoterDigest
+
+	Addrs []string // all at which it serves mounts and tools, as IP:PORT; first the one that Clients stands for
 }
 
 // VoterDigest stands for all that a voter has applied up to an entry.
@@ -108,6 +110,7 @@ func (m *VoterBeat) Fields(c *codec.Codec) {
 		c.U64(&m.Digest.Entries)
 		c.U64(&m.Digest.Tree)
 	}
+	addressFields(c, &m.Addrs)
 }
 
 // VoterTrouble follows a VoterBeat while there is something that an operator should

@@ -108,6 +108,8 @@ type Register struct {
 	EncryptData bool // it encrypts chunk data for all peers on other hosts
 
 	Mark chunk.Mark // the latest that a leader has given it
+
+	Addrs []string // as in Beat
 }
 
 func (*Register) Kind() Kind { return KindRegister }
@@ -134,6 +136,7 @@ func (m *Register) Fields(c *codec.Codec) {
 	if has(c, Marks) {
 		markFields(c, &m.Mark)
 	}
+	addressFields(c, &m.Addrs)
 }
 
 // RegisterReply: a server whose disks belong to another cluster is refused with an error.
@@ -204,6 +207,8 @@ type Beat struct {
 	Rack, Labels string
 
 	Failures []checks.Failure
+
+	Addrs []string // of its data port, best first for mounts; Register.Addr may be among them
 }
 
 func (*Beat) Kind() Kind { return KindBeat }
@@ -221,6 +226,7 @@ func (m *Beat) Fields(c *codec.Codec) {
 		c.Str(&m.Labels, maxText)
 	}
 	failureFields(c, &m.Failures)
+	addressFields(c, &m.Addrs)
 }
 
 // Trouble tells the master of copies that are gone (their disk failed) or

@@ -319,12 +319,10 @@ func (v *Server) dial(ctx context.Context, p *lane) (*link.Conn, error) {
 	if v.set.Patient {
 		limit = patientDial
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	made := v.set.cfg.Load()
 	cfg := *made
-	cfg.Peer, cfg.SmallPackets = v.id.String(), v.set.health.SmallPackets(v.replica())
-	conn, err := link.Dial(ctx, "tcp", v.addr, cfg, nil)
+	cfg.HandshakeTimeout, cfg.SmallPackets = limit, v.set.health.SmallPackets(v.replica())
+	conn, err := link.DialServer(ctx, v.replica(), cfg)
 	if err != nil {
 		p.err, p.failed = err, time.Now()
 		v.set.dialErrors.Inc()

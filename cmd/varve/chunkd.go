@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"os/signal"
 	"runtime"
@@ -98,6 +99,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
 		Encrypt: encryption[f.Chunkd.EncryptData], State: f.Chunkd.State,
+		Addresses: f.Chunkd.Addresses, ClusterNetwork: prefixes(f.Chunkd.ClusterNetwork),
 	})
 	if err != nil {
 		return err
@@ -162,4 +164,12 @@ func keepsDisks(old, f *conf.File) error {
 // encryption has the values of chunkd.encrypt-data.
 var encryption = map[string]link.Encryption{
 	"off": link.EncryptNone, "remote": link.EncryptRemote, "all": link.EncryptAll,
+}
+
+// prefixes parses a setting that package conf has checked.
+func prefixes(setting []string) (list []netip.Prefix) {
+	for _, text := range setting {
+		list = append(list, netip.MustParsePrefix(text))
+	}
+	return list
 }

@@ -106,7 +106,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	go keyfile.Watch(c.Context(), keys, log)
 	m, err := master.Start(master.Config{
 		Dir: f.Master.Dir, Keys: keys, Name: name, Version: version,
-		ClientAddr: string(f.Master.Clients), ServerAddr: string(f.Master.Chunkservers),
+		ClientAddr: string(f.Master.Clients), ServerAddr: string(f.Master.Chunkservers), VIP: prefixes(f.Master.VIP),
 		ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, HTTPAddr: string(f.Master.HTTP),
 		Sync: f.Master.Sync, ImageEvery: time.Duration(f.Master.ImageEvery), ImagesKept: f.Master.ImagesKept,
 		SessionLease: time.Duration(f.Master.SessionLease), RepairDelay: time.Duration(f.Master.RepairDelay),

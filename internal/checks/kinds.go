@@ -16,6 +16,8 @@ const (
 	Prune      Kind = "prune"
 	History    Kind = "history"
 
+	ClusterNetwork Kind = "cluster-network"
+
 	Copy   Kind = "copy"
 	Move   Kind = "move"
 	Recode Kind = "recode"
@@ -61,6 +63,9 @@ var all = []check{
 	{kind: Prune, text: "cannot remove old images and changelog", remedy: seeDir},
 	{kind: History, text: "cannot save the figures of 'varve history'", remedy: seeDir},
 
+	{kind: ClusterNetwork, text: "cannot use the cluster network",
+		remedy: "Traffic between chunkservers takes another network meanwhile, and returns by itself. Check links, " +
+			"switches and firewalls at both ends, and the settings chunkd.cluster-network and chunkd.listen."},
 	{kind: Copy, tolerant: true, text: "keeps failing to copy chunks", remedy: seeLog},
 	{kind: Move, tolerant: true, text: "keeps failing to move chunks between its disks", remedy: seeLog},
 	{kind: Recode, tolerant: true, text: "keeps failing to code or rebuild stripes", remedy: seeLog},

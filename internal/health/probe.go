@@ -23,11 +23,11 @@ const (
 var padding = make([]byte, bulkSize)
 
 func dial(ctx context.Context, cfg link.Config, to wire.Replica) (*link.Conn, error) {
-	cfg.Want, cfg.Peer = wire.RoleChunkd, to.Server.String()
-	if to.Server == 0 {
-		cfg.Want, cfg.Peer = wire.RoleMaster, ""
-	}
 	cfg.HandshakeTimeout, cfg.IdleTimeout, cfg.HeadRoom = dialLimit, 0, 0
+	if to.Server != 0 {
+		return link.DialServer(ctx, to, cfg)
+	}
+	cfg.Want, cfg.Peer = wire.RoleMaster, ""
 	return link.Dial(ctx, "tcp", to.Addr, cfg, nil)
 }
 
@@ -103,8 +103,9 @@ func CheckPath(ctx context.Context, cfg link.Config, to wire.Replica) (wire.Faul
 		}
 		took := time.Since(began)
 		if _, ok := await(ctx, done, lossAfter/2+slowFactor*took); !ok {
+			_, addr := c.Peer()
 			return way.fault, status.Errorf(status.Timeout, "large packets %s %s are lost, while small ones are answered in %v; "+
-				"compare the MTU of both hosts and of the switches between them", way.text, to.Addr, took.Round(10*time.Microsecond))
+				"compare the MTU of both hosts and of the switches between them", way.text, addr, took.Round(10*time.Microsecond))
 		}
 		if c.Err() != nil { // the connection was given up before that wait was over
 			return 0, status.Busy

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// hedge tries one choice after the other, and begins the next when one has failed or has taken the time wait. It returns
+// Hedge tries one choice after the other, and begins the next when one has failed or has taken the time wait. It returns
 // the first success, or else the first error. Later successes go to discard.
-func hedge[C, R any](ctx context.Context, choices []C, wait time.Duration, try func(context.Context, C) (R, error),
+func Hedge[C, R any](ctx context.Context, choices []C, wait time.Duration, try func(context.Context, C) (R, error),
 	discard func(R)) (none R, err error) {
 	type outcome struct {
 		result R

@@ -1,6 +1,6 @@
 // Package resolve connects to hosts by name while name servers fail. It asks the next name server long before the
 // system's resolver would, and remembers the last addresses of each name. An outdated address does no harm, since every
-// connection proves a key. Packages link and gossip call it. The process has one table of names, under one lock.
+// connection proves a key. Packages link, gossip and routes call it. The process has one table of names, under one lock.
 package resolve
 
 import (
@@ -42,7 +42,7 @@ func Dial(ctx context.Context, d net.Dialer, network, addr string) (net.Conn, er
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	return hedge(ctx, ips, addressWait, func(ctx context.Context, ip string) (net.Conn, error) {
+	return Hedge(ctx, ips, addressWait, func(ctx context.Context, ip string) (net.Conn, error) {
 		return d.DialContext(ctx, network, net.JoinHostPort(ip, port))
 	}, func(c net.Conn) { _ = c.Close() })
 }
@@ -146,7 +146,7 @@ func ask(name string, resolvers []*net.Resolver) ([]string, error) {
 		ips []string
 		err error
 	}
-	a, err := hedge(context.Background(), resolvers, serverWait, func(ctx context.Context, r *net.Resolver) (answer, error) {
+	a, err := Hedge(context.Background(), resolvers, serverWait, func(ctx context.Context, r *net.Resolver) (answer, error) {
 		ips, err := r.LookupHost(ctx, name)
 		if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound && r == resolvers[0] {
 			return answer{err: err}, nil

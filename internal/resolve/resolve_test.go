@@ -53,7 +53,7 @@ func TestHedge(t *testing.T) {
 			"1 <nil> 1s 0": {1, 1}, "1 <nil> 3s 1": {9, 1}, "1 <nil> 2s 0": {-1, 1}, "3 <nil> 3s 1": {3, 5}, "0 -1 9s 0": {-9, -1},
 		} {
 			began, discarded := time.Now(), make(chan int, 2)
-			won, err := hedge(t.Context(), seconds, 2*time.Second, func(_ context.Context, s time.Duration) (int, error) {
+			won, err := Hedge(t.Context(), seconds, 2*time.Second, func(_ context.Context, s time.Duration) (int, error) {
 				if time.Sleep(s.Abs() * time.Second); s < 0 {
 					return 0, fmt.Errorf("%d", s)
 				}

@@ -25,6 +25,7 @@ var program string
 var slow = []string{
 	"TestHealthChecks", "TestFull", "TestPrometheus", "TestNeverReached", "TestReleasedTrash", "TestKillWaiting",
 	"TestMaintenance", "TestSick", "TestLittleMemory", "TestPrograms", "TestMooseFSTools", "TestMirrorCommands",
+	"TestClusterNetwork",
 }
 
 // Each test has a process of its own, and may change the environment and the variables of this package.

@@ -120,11 +120,9 @@ func (c *conns) get(l lane) *dial {
 // run makes a connection that ends with ctx. The longer a failure takes, the longer it stands.
 func (d *dial) run(ctx context.Context, cfg link.Config, to wire.Replica) {
 	defer close(d.done)
-	cfg.Peer, cfg.IdleTimeout = to.Server.String(), idleTimeout
+	cfg.HandshakeTimeout, cfg.IdleTimeout = dialTimeout, idleTimeout
 	begin := time.Now()
-	brief, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	if d.conn, d.err = link.Dial(brief, "tcp", to.Addr, cfg, nil); d.err == nil {
+	if d.conn, d.err = link.DialServer(ctx, to, cfg); d.err == nil {
 		context.AfterFunc(ctx, d.conn.Close)
 	}
 	d.again = time.Now().Add(dialAgain + 4*time.Since(begin))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -109,6 +110,15 @@ func (t *Servers) addrFor(mount Conn, s *server) string {
 		return s.reg.Addr
 	}
 	return net.JoinHostPort(host.String(), port)
+}
+
+// Addresses answers wire.Addresses.
+func (t *Servers) Addresses(id chunk.Server) (*wire.AddressesReply, error) {
+	s := t.byID[id]
+	if !s.connected() {
+		return nil, status.Errorf(status.NotKnown, "chunkserver %v", id)
+	}
+	return &wire.AddressesReply{Addrs: s.beat.Addrs}, nil
 }
 
 // outdated reports whether a fault is with an address that s has left. Its reporter would probe that for ever.

@@ -159,7 +159,7 @@ func (r *Registry) admit(q *registration) {
 		r.Disconnected(old)
 		old.Close()
 	}
-	s.reg, s.beat, s.seen, s.reported = *q.Register, wire.Beat{Disks: q.Disks}, r.host.Now(), false
+	s.reg, s.beat, s.seen, s.reported = *q.Register, wire.Beat{Disks: q.Disks, Addrs: q.Addrs}, r.host.Now(), false
 	reply := &wire.RegisterReply{Cluster: r.host.State().Cluster(), BeatMillis: uint32(r.cfg.Beat.Milliseconds())}
 	if r.leads {
 		if !r.rollback.Behind() {

@@ -1,0 +1,83 @@
+package chunkd
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/wire"
+)
+
+func TestAnnouncedAddresses(t *testing.T) {
+	network := []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}
+	for want, cfg := range map[string]Config{
+		"[10.1.0.1:7 10.2.0.1:7]": {},
+		"[10.2.0.1:7 10.1.0.1:7]": {ClusterNetwork: network},
+		"[]":                      {Advertise: "a:7"},
+		"[10.1.0.1:7]":            {Advertise: "a:7", ClusterNetwork: network},
+		"[b:7 c:80]":              {Addresses: []string{"b:7", "c:80"}},
+	} {
+		if got := cfg.announced([]string{"10.1.0.1:7", "10.2.0.1:7"}); fmt.Sprint(got) != want {
+			t.Errorf("%v, want %s", got, want)
+		}
+	}
+	var many []string
+	for i := range 100 {
+		many = append(many, fmt.Sprintf("10.%d.0.1:7", 100-i))
+	}
+	cfg := Config{ClusterNetwork: network}
+	if got := cfg.announced(many); len(got) != wire.MaxAddresses || !slices.Contains(got, "10.1.0.1:7") {
+		t.Errorf("of many: %v", got)
+	}
+}
+
+// When a chain leaves a fallback address, no write fails, and none overtakes one on the old connection.
+func TestChainChangesItsConnectionInOrder(t *testing.T) {
+	s := start(t, newMaster(t))
+	arrived := make(chan *link.Request, 2)
+	hold := link.HandlerFunc(func(_ *link.Conn, r *link.Request) { arrived <- r })
+	next, err := link.Listen("127.0.0.1:0", link.Config{Keys: s.cfg.Keys, Role: wire.RoleChunkd}, link.Only(hold, wire.RoleChunkd))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer next.Close()
+	p := s.peers.get(peerKey{Replica: wire.Replica{Server: 5, Addr: next.Addr().String()}})
+	var answers sync.WaitGroup
+	send := func() {
+		answers.Add(1)
+		p.do(0, func(c *link.Conn, err error) {
+			if err != nil {
+				panic(err)
+			}
+			c.Start(&wire.Write{}, nil, func(r *link.Reply) {
+				defer answers.Done()
+				if r.Free(); r.Err != nil {
+					t.Error(r.Err)
+				}
+			})
+		})
+	}
+	send()
+	first, old := <-arrived, p.live.Load()
+	s.leaveFallback(old)
+	eventually(t, "the change begins", func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.dialing || p.conn != old
+	})
+	send()
+	if time.Sleep(50 * time.Millisecond); len(arrived) > 0 {
+		t.Error("a write has overtaken another one")
+	}
+	first.Reply(nil, nil, nil)
+	second := <-arrived
+	if second.Conn() == first.Conn() {
+		t.Error("the old connection is still used")
+	}
+	second.Reply(nil, nil, nil)
+	answers.Wait()
+}
