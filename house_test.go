@@ -61,11 +61,11 @@ var rooms = map[string][]string{
 	"master/past":         {},
 	"master/voters":       {"status", "wire", "link", "master/journal", "internal/digest"},
 	"master/metalog":      {"wire", "master/image", "master/journal", "master/voters", "internal/digest"},
-	"chunkd":              {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/fair", "internal/datadir", "internal/health", "internal/routes", "internal/chunkd/replica", "internal/chunkd/recode", "internal/chunkd/changes", "internal/class", "internal/topology"},
+	"chunkd":              {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/fair", "internal/datadir", "internal/backoff", "internal/health", "internal/routes", "internal/chunkd/replica", "internal/chunkd/recode", "internal/chunkd/changes", "internal/class", "internal/topology"},
 	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/lockset", "internal/series", "internal/digest", "internal/units", "internal/health", "internal/routes", "internal/class", "internal/access"},
 	"client/caller":       {"status"},
 	"client/caps":         {"inode"},
-	"client/session":      {"inode", "status", "wire", "link", "clock", "client/caller", "internal/lockset", "internal/memtable", "client/internal/saved", "internal/reconnect", "internal/resolve"},
+	"client/session":      {"inode", "status", "wire", "link", "clock", "client/caller", "internal/lockset", "internal/memtable", "client/internal/saved", "internal/reconnect", "internal/resolve", "internal/backoff"},
 	"client": {
 		"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock",
 		"internal/health", "internal/routes", "internal/class", "internal/layout", "internal/credential", "internal/permit",
@@ -128,6 +128,7 @@ var rooms = map[string][]string{
 	"internal/readplan":        {"chunk", "status", "wire"},
 	"internal/chunkd/replica":  {"chunk", "inode", "status", "wire", "internal/readplan"},
 	"segment/internal/fdcache": {"engine"},
+	"internal/backoff":         {"status", "link"},
 	"internal/routes":          {"status", "wire", "link", "internal/resolve"},
 	"internal/health":          {"chunk", "status", "wire", "link"},
 	"master/internal/chunks": {

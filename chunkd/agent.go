@@ -10,6 +10,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/clock"
+	"github.com/varvefs/varve/internal/backoff"
 	"github.com/varvefs/varve/internal/chunkd/replica"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
@@ -21,6 +22,7 @@ const (
 	retryFirst   = 50 * time.Millisecond
 	retryLongest = 2 * time.Second
 	callTimeout  = 10 * time.Second // of a call to a master
+	connectTime  = 5 * time.Second
 	defaultBeat  = time.Second
 	timeEvery    = 10 * time.Second // the master is asked what time it is: somebody may set its clock
 )
@@ -33,6 +35,8 @@ type agent struct {
 	wake chan struct{}             // urgent news has come
 	time clock.Remote              // the master's
 	conn atomic.Pointer[link.Conn] // the last one
+
+	handshakes backoff.Handshakes // owned by run
 
 	passing sync.Mutex // held by pass, over its calls; taken before mu
 
@@ -129,7 +133,8 @@ func (a *agent) session(ctx context.Context) error {
 	book := &orderBook{ctx: orderCtx}
 	cfg := a.link
 	cfg.SmallPackets = a.s.health.SmallPackets(health.Master(a.addr))
-	c, err := link.Dial(ctx, "tcp", a.addr, cfg, link.HandlerFunc(func(c *link.Conn, r *link.Request) { a.s.serveOrder(a, book, c, r) }))
+	serve := link.HandlerFunc(func(c *link.Conn, r *link.Request) { a.s.serveOrder(a, book, c, r) })
+	c, err := a.handshakes.Dial(ctx, a.addr, connectTime, cfg, serve)
 	if err != nil {
 		cancel()
 		return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varvefs/varve/internal/backoff"
 	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -219,16 +220,27 @@ func (sc *scout) ask(conn *link.Conn) error {
 // dial connects to a master without opening a session. When there was one, the master must
 // be of the same cluster: elsewhere its number is another mount's.
 func (s *Session) dial(ctx context.Context, addr string) (*link.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectTime)
-	defer cancel()
 	cfg, file := s.cfg.linkConfig()
 	h := &handler{owner: s.owner, addr: addr, file: file, paths: s.cfg.Paths, ended: make(chan struct{})}
 	cfg.Peer, cfg.SmallPackets = s.Cluster(), h.paths != nil && h.paths.SmallPackets(addr)
-	conn, err := link.Dial(ctx, "tcp", addr, cfg, h)
+	conn, err := s.handshakesWith(addr).Dial(ctx, addr, connectTime, cfg, h)
 	if err == nil {
 		conn.SetValue(h)
 	}
 	return conn, err
+}
+
+// handshakesWith returns the backoff for a master. Open uses it first, and then only that master's scout.
+func (s *Session) handshakesWith(addr string) *backoff.Handshakes {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.handshakes == nil {
+		s.handshakes = map[string]*backoff.Handshakes{}
+	}
+	if s.handshakes[addr] == nil {
+		s.handshakes[addr] = new(backoff.Handshakes)
+	}
+	return s.handshakes[addr]
 }
 
 // next waits for a leader that takes the session; nil: the client is closed or locked out, or End has ended it.

@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/backoff"
 	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -119,6 +120,7 @@ type Session struct {
 	closed     bool
 	cluster    string // whose session it is; "" before the first
 	waits      map[wire.Kind]*metrics.Counter
+	handshakes map[string]*backoff.Handshakes
 	scouts     []string      // addresses of masters that are asked who leads
 	reached    int           // connections that they have
 	failedOver time.Time     // when a new leader was last heard of

@@ -21,6 +21,9 @@ const (
 	// directFor is how long no write goes down a chain after a hop has failed. By then the master knows of a path
 	// that stays broken.
 	directFor = 15 * time.Second
+	// spareFor is about how long a master is not probed after it was too busy for a probe. All its mounts doubt it
+	// then, at each ping, and every probe is a handshake.
+	spareFor = 30 * time.Second
 )
 
 // Master names a master where a chunkserver would be named.
@@ -47,6 +50,8 @@ type Monitor struct {
 	mended time.Time // when a path last was
 	direct time.Time // zero, or until when no chains are used
 	master wire.FaultsReply
+
+	spared map[wire.Replica]time.Time // until when; under mu, whatever troubled says
 }
 
 // schedule says when a suspect was probed and is to be again.
@@ -64,6 +69,7 @@ func New(cfg link.Config) *Monitor {
 	return &Monitor{
 		cfg: cfg, wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 		paths: map[wire.Replica]*path{}, wide: map[wire.Replica]bool{}, lags: map[part]*lag{},
+		spared: map[wire.Replica]time.Time{},
 	}
 }
 

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/varvefs/varve/status"
@@ -31,7 +32,16 @@ func (f *finding) jammed() bool { return f.fault == wire.FaultLargeOut && !f.sma
 func (m *Monitor) Doubt(to wire.Replica) {
 	m.mu.Lock()
 	defer m.unlock()
-	m.doubt(to)
+	if !time.Now().Before(m.spared[to]) {
+		m.doubt(to)
+	}
+}
+
+// spare ignores doubts about a master for a while.
+func (m *Monitor) spare(master wire.Replica) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.spared[master] = time.Now().Add(spareFor/2 + rand.N(spareFor))
 }
 
 func (m *Monitor) doubt(to wire.Replica) *path {
@@ -103,6 +113,10 @@ func (m *Monitor) ownLink() bool {
 func (m *Monitor) check(ctx context.Context, to wire.Replica) {
 	began, cfg := time.Now(), m.dialing()
 	var f finding
+	connected := false
+	if to.Server == 0 {
+		cfg.Connected = func() { connected = true }
+	}
 	if f.fault, f.err = CheckPath(ctx, cfg, to); f.narrow() {
 		cfg.SmallPackets = true
 		fault, _ := CheckPath(ctx, cfg, to) // the first error is the one to tell
@@ -116,6 +130,9 @@ func (m *Monitor) check(ctx context.Context, to wire.Replica) {
 	}
 	if to.Server == 0 && !f.narrow() {
 		f = finding{} // the owner looks after masters that are away
+		if connected && time.Since(began) >= lossAfter {
+			m.spare(to)
+		}
 	}
 	was, is := m.checked(to, began, f)
 	switch {

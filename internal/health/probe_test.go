@@ -2,6 +2,7 @@ package health
 
 import (
 	"log/slog"
+	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -47,5 +48,20 @@ func TestBusyServerIsNoLossOfPackets(t *testing.T) {
 				t.Error("a known loss is forgotten")
 			}
 		})
+	}
+}
+
+func TestBusyMasterIsSpared(t *testing.T) {
+	t.Parallel()
+	ln, err := net.Listen("tcp", "127.0.0.1:0") // it gets to no handshake
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	m, to := New(link.Config{Key: make([]byte, 32), Role: wire.RoleMount}), Master(ln.Addr().String())
+	m.check(t.Context(), to)
+	m.Doubt(to)
+	if paths, _ := m.due(time.Now()); len(paths) > 0 {
+		t.Error("it is probed again at the next late ping")
 	}
 }

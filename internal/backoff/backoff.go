@@ -1,0 +1,72 @@
+// Package backoff keeps reconnecting peers from overloading a master with handshakes. If a handshake is given up
+// after a fixed time and repeated at once, enough peers keep each other from ever completing one.
+//
+// A mount's session and a chunkserver own one Handshakes for each master. It has no lock.
+package backoff
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
+)
+
+const (
+	slow         = time.Second // a handshake that fails sooner is no sign of load
+	firstPause   = time.Second
+	longestPause = 30 * time.Second
+	mostStretch  = 4 // of the time limit
+)
+
+// Handshakes paces the attempts to connect to one master. It changes nothing while that is dead, unreachable or quick.
+// The zero value is ready, for one goroutine at a time.
+type Handshakes struct {
+	extra time.Duration // beyond the time limit
+	pause time.Duration // the most before the next attempt
+}
+
+// Dial is link.Dial with a time limit. After a handshake that has timed out, the next one gets more time: to wait in
+// the master's queue costs it nothing, and a master that was only stopped answers as soon as it runs. After one that
+// the master has broken off, the next one follows a random pause, whose bound doubles.
+func (b *Handshakes) Dial(ctx context.Context, addr string, limit time.Duration, cfg link.Config, h link.Handler) (
+	conn *link.Conn, err error) {
+	err = b.attempt(ctx, limit, func(ctx context.Context, connected func()) (err error) {
+		cfg.HandshakeTimeout, cfg.Connected = mostStretch*limit, connected
+		conn, err = link.Dial(ctx, "tcp", addr, cfg, h)
+		return err
+	})
+	return conn, err
+}
+
+func (b *Handshakes) attempt(ctx context.Context, limit time.Duration, dial func(context.Context, func()) error) error {
+	if b.pause > 0 {
+		select {
+		case <-time.After(rand.N(b.pause)):
+		case <-ctx.Done():
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit+b.extra)
+	defer cancel()
+	inTime := func() bool { return true }
+	if b.extra > 0 { // which is not for a host that does not answer at all
+		inTime = time.AfterFunc(limit, cancel).Stop
+		defer inTime()
+	}
+	var connected time.Time
+	err := dial(ctx, func() {
+		if inTime() {
+			connected = time.Now()
+		}
+	})
+	switch {
+	case err == nil || connected.IsZero() || time.Since(connected) < slow:
+		*b = Handshakes{}
+	case status.CodeOf(err) == status.Timeout:
+		b.extra = min(2*b.extra+limit, (mostStretch-1)*limit)
+	default:
+		b.pause = min(max(2*b.pause, firstPause), longestPause)
+	}
+	return err
+}
