@@ -43,10 +43,10 @@ func serve(ctx context.Context, queue <-chan *handshake, cost time.Duration) {
 	}
 }
 
-// storm returns how many peers have connected within ten times the processor time that they need.
-func storm(t *testing.T, peers int, cost time.Duration, paced bool) int {
+// storm returns how many peers have connected within some time.
+func storm(t *testing.T, peers int, cost, within time.Duration, paced bool) int {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*cost*time.Duration(peers))
+	ctx, cancel := context.WithTimeout(t.Context(), within)
 	var server, clients sync.WaitGroup
 	defer server.Wait()
 	defer cancel()
@@ -82,12 +82,12 @@ func storm(t *testing.T, peers int, cost time.Duration, paced bool) int {
 }
 
 func TestStormOfHandshakesEnds(t *testing.T) {
-	for peers, cost := range map[int]time.Duration{200: 50, 450: 30, 2000: 10} {
+	for peers, cost := range map[int]time.Duration{200: 50, 450: 30, 1000: 10} {
 		synctest.Test(t, func(t *testing.T) {
-			if storm(t, peers, cost*time.Millisecond, false) == peers {
+			if storm(t, peers, cost*time.Millisecond, time.Minute, false) > peers/2 {
 				t.Error("the model does not collapse without pacing")
 			}
-			if storm(t, peers, cost*time.Millisecond, true) != peers {
+			if storm(t, peers, cost*time.Millisecond, 9*time.Minute, true) != peers {
 				t.Error("some peers are not back")
 			}
 		})
