@@ -81,3 +81,28 @@ func TestChainChangesItsConnectionInOrder(t *testing.T) {
 	second.Reply(nil, nil, nil)
 	answers.Wait()
 }
+
+// A heartbeat replaces the addresses, also the one that precedes the first report.
+func TestEachHeartbeatHasTheAddresses(t *testing.T) {
+	m := newMaster(t)
+	beats := make(chan wire.Beat, 1000)
+	serve := link.HandlerFunc(func(c *link.Conn, r *link.Request) {
+		if b := new(wire.Beat); r.Kind == wire.KindBeat && r.Decode(b) == nil {
+			beats <- *b
+		}
+		m.serve(c, r)
+	})
+	cfg := testConfig(t, m, t.TempDir())
+	front, err := link.Listen("127.0.0.1:0", link.Config{Key: cfg.Key, Role: wire.RoleMaster}, link.Only(serve, wire.RoleChunkd))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer front.Close()
+	cfg.Masters, cfg.Addresses = []string{front.Addr().String()}, []string{"other:1"}
+	startWith(t, cfg)
+	for i := range 2 {
+		if b := <-beats; !slices.Equal(b.Addrs, cfg.Addresses) {
+			t.Errorf("heartbeat %d has %v", i, b.Addrs)
+		}
+	}
+}

@@ -179,9 +179,7 @@ func (a *agent) session(ctx context.Context) error {
 			err = a.pass(ctx, c)
 		case <-t.C:
 			if err = a.pass(ctx, c); err == nil {
-				b := a.s.site.Load().addTo(rates.beat())
-				b.Addrs = a.s.addresses()
-				err = a.beat(ctx, c, b)
+				err = a.beat(ctx, c, a.s.site.Load().addTo(rates.beat()))
 			}
 			if err == nil {
 				err = load.tell(ctx, a, c)

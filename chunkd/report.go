@@ -69,7 +69,9 @@ func (a *agent) pass(ctx context.Context, c *link.Conn) error {
 	// The master must know of a failed disk before it misses the copies, or it would give them up; and of a new one's
 	// space before it takes the server for ready.
 	if len(n.lost)+len(n.arrived) > 0 || last {
-		beat := &wire.Beat{Disks: a.s.diskStates(), Errors: a.s.met.errors.Load(), Failures: a.s.failures()}
+		beat := &wire.Beat{
+			Disks: a.s.diskStates(), Errors: a.s.met.errors.Load(), Failures: a.s.failures(), Addrs: a.s.addresses(),
+		}
 		if err := a.call(ctx, c, beat); err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func (r *rates) beat() *wire.Beat {
 	b := &wire.Beat{
 		Disks: st.Disks, Errors: st.Errors, Queue: uint32(max(st.Queue, 0)), Failures: r.s.failures(),
 		ReadBytes: per(st.ReadBytes, r.last.ReadBytes), WriteBytes: per(st.WriteBytes, r.last.WriteBytes),
-		ReadOps: per(st.Reads, r.last.Reads), WriteOps: per(st.Writes, r.last.Writes),
+		ReadOps: per(st.Reads, r.last.Reads), WriteOps: per(st.Writes, r.last.Writes), Addrs: r.s.addresses(),
 	}
 	r.at, r.last = now, st
 	return b

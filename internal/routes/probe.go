@@ -65,7 +65,7 @@ func (t *Table) due(rest time.Duration) []*route {
 func (t *Table) probe(ctx context.Context, r *route) (changed bool) {
 	cfg := t.cfg.Link()
 	cfg.HandshakeTimeout = probeLimit
-	preferred, fallback := t.lookup(ctx, r)
+	preferred, fallback := t.lookup(ctx, r, false)
 	l, fault := t.anyOf(ctx, r, preferred, cfg)
 	if fault != nil {
 		l, _ = t.anyOf(ctx, r, fallback, cfg)

@@ -237,3 +237,17 @@ func TestWrongServersAreLeft(t *testing.T) {
 		t.Errorf("connected to %s of %v", addr, others)
 	}
 }
+
+// A mount that gave up here would drop a sound replica.
+func TestFirstDialWaitsForBusyLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite()
+		ask := s.cfg.Ask
+		s.cfg.Ask = func(ctx context.Context, req, reply wire.Message) error {
+			time.Sleep(time.Second)
+			return ask(ctx, req, reply)
+		}
+		s.set(refuses)
+		s.want(t, 1, 1, time.Second)
+	})
+}

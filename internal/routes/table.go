@@ -18,7 +18,7 @@ const (
 	headStart   = 100 * time.Millisecond // for the TCP connection to the first address, before the others are tried
 	stagger     = 25 * time.Millisecond  // between two of those
 	lookupWait  = 250 * time.Millisecond // for the leader, before the addresses of its last answer are used
-	lookupLimit = 5 * time.Second
+	lookupLimit = 2 * time.Second        // the wait instead, if a dial would fail for lack of an answer
 	lookupAgain = time.Second
 )
 
@@ -79,7 +79,7 @@ func New(cfg Config) *Table {
 func (t *Table) Dial(ctx context.Context, to wire.Replica, cfg link.Config) (*link.Conn, error) {
 	r, first := t.route(to)
 	if first == "" && len(t.cfg.Prefer) > 0 {
-		preferred, _ := t.lookup(ctx, r)
+		preferred, _ := t.lookup(ctx, r, false)
 		first = preferred[0]
 	}
 	l, err := t.race(ctx, r, cmp.Or(first, to.Addr), cfg)
@@ -126,7 +126,7 @@ func (t *Table) race(ctx context.Context, r *route, first string, cfg link.Confi
 				return l, ctx.Err()
 			}
 		}
-		others := slices.DeleteFunc(slices.Concat(t.lookup(ctx, r)), func(addr string) bool { return addr == first })
+		others := slices.DeleteFunc(slices.Concat(t.lookup(ctx, r, true)), func(addr string) bool { return addr == first })
 		return t.anyOf(ctx, r, others, cfg)
 	}, leg.close)
 	if err != nil {
@@ -165,14 +165,18 @@ func (t *Table) rank(r *route) (preferred, fallback []string) {
 	return in, out
 }
 
-// lookup is rank after a question to the leader. A late answer serves the next caller.
-func (t *Table) lookup(ctx context.Context, r *route) (preferred, fallback []string) {
+// lookup is rank after a question to the leader. A late answer serves the next caller. needed says that the first
+// address has failed.
+func (t *Table) lookup(ctx context.Context, r *route, needed bool) (preferred, fallback []string) {
 	t.mu.Lock()
 	if time.Since(r.asked) >= lookupAgain {
 		r.asked, r.answered = time.Now(), make(chan struct{})
 		go t.ask(r, r.answered)
 	}
 	answered, wait := r.answered, lookupWait-time.Since(r.asked)
+	if needed && r.at == "" && len(r.announced) == 0 {
+		wait = lookupLimit
+	}
 	t.mu.Unlock()
 	select {
 	case <-answered:
