@@ -15,7 +15,7 @@ import (
 
 // Each row that is open to credentials is in one of these lists, by what a mirror gets of it.
 var (
-	mirrorsSession = strings.Fields("Who Clock Faults Enrol SessionOpen SessionClose Ping KnowsNotes Activity Release")
+	mirrorsSession = strings.Fields("Who Clock Faults Addresses Enrol SessionOpen SessionClose Ping KnowsNotes Activity Release")
 	mirrorsRead    = strings.Fields(`Acquire Lookup ReadDir Readlink GetAttr GetXattr ListXattr Layout NextChunk
 		VerifyStripe LocateChunks`)
 	mirrorsKeep = []string{"ListDelta", wire.AskSnapList, wire.AskSnapCreate, wire.AskSnapHold, wire.AskSnapRemove}
@@ -90,6 +90,7 @@ func checkEveryRowForAMirror(t *testing.T, path string) {
 	}
 	puller.fails(&wire.Lookup{Parent: root, Name: inode.TrashName}, status.Perm)
 	puller.fails(&wire.ReadDir{Ino: root}, status.Perm)
+	puller.fails(&wire.Addresses{}, status.NotKnown) // it may ask
 	if puller.wantSnapDir(root, id); puller.getattr(root).Rights != 0 || x.index() != before {
 		t.Errorf("it holds its living root, or the changelog went from entry %d to %d", before, x.index())
 	}
