@@ -214,7 +214,8 @@ func (q *request) admit(l *loop) error {
 		return status.Errorf(status.ReadOnly, "the master's directory is older than the data; see 'varve status'")
 	case q.row.needs != 0 && !l.mastersHave(q.row.needs):
 		return status.Errorf(status.Unsupported,
-			"a master of an earlier version does not know this; 'varve status' says which: upgrade it first")
+			"a master of an earlier version does not know this; 'varve status' says which: upgrade it first, "+
+				"or remove it from the voters if it is lost")
 	case q.credentialed():
 		return q.admitConfined()
 	}

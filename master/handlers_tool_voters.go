@@ -31,20 +31,20 @@ func (l *loop) askAdd(q *request, text []byte) {
 		l.refuse(q, err)
 		return
 	}
-	net, log, in := l.net, l.log, l.in
+	net, log, in, required := l.net, l.log, l.in, l.requiredFeatures()
 	net.Invite(args.ID, args.Addr)
 	answer := recordingAnswerer(l, q, func(*wire.VoterArgs) wire.Event {
 		return wire.Event{Kind: wire.EventMasterAdded, Subject: voterName(args.ID), Text: "at " + args.Addr}
 	})
 	l.exit.background.Go(func() {
 		defer net.Dismiss(args.ID)
-		err := addMember(net, log, args)
+		err := addMember(net, log, args, required)
 		in.post(func(*loop) { answer(&wire.VoterArgs{ID: args.ID, Addr: args.Addr}, err) })
 	})
 }
 
-// addMember waits until the new voter is heard and a member.
-func addMember(net *voters.Net, log *journal.Log, args wire.VoterArgs) error {
+// addMember waits until the new voter is heard and a member. A master must have the required features.
+func addMember(net *voters.Net, log *journal.Log, args wire.VoterArgs, required wire.Features) error {
 	k := journal.Member{ID: args.ID, Addr: args.Addr, Learner: true}
 	for begun := time.Now(); k.Founder == 0; time.Sleep(changePoll) {
 		for _, b := range net.Beats() {
@@ -55,6 +55,10 @@ func addMember(net *voters.Net, log *journal.Log, args wire.VoterArgs) error {
 				return status.Errorf(status.Invalid, "voter %d at %s has a changelog of its own, up to entry %d: it has run alone, "+
 					"belongs to another cluster, or was removed. If it is the right host, stop it, move its directory away, "+
 					"start it on an empty one, and add it again", args.ID, args.Addr, b.Last)
+			}
+			if b.What == wire.VoterMaster && !b.Features.Has(required) {
+				return status.Errorf(status.Unsupported, "voter %d at %s has version %s, which cannot read this cluster's "+
+					"changelog: upgrade it first", args.ID, args.Addr, b.Version)
 			}
 			k.Founder = b.Founder
 		}
@@ -126,30 +130,33 @@ func (l *loop) askRemove(q *request, text []byte) {
 	})
 }
 
-// successor chooses who should lead after this master: id, or else the standby
-// that has most of the changelog.
-func (l *loop) successor(id uint64) (*voters.Beat, error) {
-	if l.net == nil {
-		return nil, status.Errorf(status.Unsupported, "there is one master only")
+// handoverLag is how many entries a standby may have left to apply. It serves nothing until it has.
+const handoverLag = 256
+
+// chooseStandby chooses who should lead after this master: id, or else the standby that has most of the changelog. The
+// error is status.Again if waiting may help.
+func chooseStandby(id uint64, others []voters.Beat, log *journal.Status) (best *voters.Beat, err error) {
+	if err = status.Errorf(status.Again, "no standby answers"); id != 0 {
+		err = status.Errorf(status.Invalid, "voter %d is no master that answers", id)
 	}
-	log := l.log.Status()
-	var best *voters.Beat
 	var match uint64
-	for _, b := range l.net.Beats() {
-		if b.What != wire.VoterMaster || id != 0 && b.ID != id {
-			continue
-		}
+	for _, b := range others {
 		for _, p := range log.Peers {
-			if p.ID == b.ID && p.Active && !p.Learner && (best == nil || p.Match > match) {
+			switch answers := p.Active && !p.Learner && !b.At.IsZero(); {
+			case p.ID != b.ID || b.What != wire.VoterMaster || id != 0 && b.ID != id:
+			case !answers && id != 0:
+				err = status.Errorf(status.Again, "voter %d does not answer, or does not vote yet; see 'varve status'", id)
+			case !answers:
+			case b.Due > b.Applied+handoverLag:
+				err = status.Errorf(status.Again, "voter %d (%s) has %d entries of the changelog left to apply; try again "+
+					"when 'varve status' shows LAG 0", b.ID, b.Name, b.Due-b.Applied)
+			case best == nil || p.Match > match:
 				best, match = &b, p.Match
 			}
 		}
 	}
-	switch {
-	case best == nil && id != 0:
-		return nil, status.Errorf(status.Invalid, "voter %d is no master that answers", id)
-	case best == nil:
-		return nil, status.Errorf(status.Again, "no standby answers")
+	if best == nil {
+		return nil, err
 	}
 	return best, nil
 }
@@ -161,7 +168,11 @@ func (l *loop) askHandover(q *request, text []byte) {
 		l.refuse(q, err)
 		return
 	}
-	next, err := l.successor(args.ID)
+	if l.net == nil {
+		l.refuse(q, status.Errorf(status.Unsupported, "there is one master only"))
+		return
+	}
+	next, err := chooseStandby(args.ID, l.otherVoters(), new(l.log.Status()))
 	if err != nil {
 		l.refuse(q, err)
 		return

@@ -115,7 +115,7 @@ func (l *loop) voterPeers() []keys.Peer {
 	self := wire.PlainPeer{Role: roleMaster, Name: l.cfg.Name, Version: l.cfg.Version}
 	list := []keys.Peer{{PlainPeer: self, Kind: keys.Voter, Keys: new(l.cfg.Keys.Now().Report())}}
 	if l.net != nil {
-		for _, b := range l.net.Beats() {
+		for _, b := range l.otherVoters() {
 			list = append(list, keys.Peer{
 				PlainPeer: voterPeer(&b), Kind: keys.Voter, Keys: b.Keys, Earlier: !b.Features.Has(wire.TLS),
 			})

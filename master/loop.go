@@ -230,6 +230,7 @@ func (l *loop) tick() {
 	l.waits.Expire(l.nanos())
 	if l.helm.Ready() {
 		l.beginDigest()
+		l.logVoters()
 		l.tickClock()
 		l.credentials.Tick()
 		l.throttle.Tick()

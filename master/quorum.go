@@ -187,33 +187,3 @@ func (p *published) holdsVIP() bool {
 	e := p.elections.Load()
 	return e != nil && (*e).Holds()
 }
-
-// mastersHave reports whether every master has some features. Until then nothing is logged that needs them: a master
-// of an older version could not go on.
-func (l *loop) mastersHave(f wire.Features) bool { return l.masterFeatures().Has(f) }
-
-// oldMasterKnown reports whether a master has said that it lacks some features. One that has said nothing does not count.
-func (l *loop) oldMasterKnown(f wire.Features) bool {
-	return !l.mastersHave(f) && slices.ContainsFunc(l.net.Beats(), func(b voters.Beat) bool {
-		return b.What != wire.VoterMetalogger && b.Features != 0 && !b.Features.Has(f)
-	})
-}
-
-// masterFeatures are the features that every master is known to have that may come to lead.
-func (l *loop) masterFeatures() wire.Features {
-	all := wire.Supported
-	if l.net == nil {
-		return all
-	}
-	if l.features != nil {
-		return *l.features
-	}
-	members := l.log.Members()
-	for _, b := range l.net.Beats() {
-		if _, member := members.Find(b.ID); b.What != wire.VoterMetalogger && (member || len(members.List) == 0) {
-			all &= b.Features
-		}
-	}
-	l.features = new(all)
-	return all
-}

@@ -74,7 +74,7 @@ func (l *loop) observeQuorum(log *journal.Status) report.Quorum {
 	if net == nil {
 		return q
 	}
-	for _, b := range net.Beats() {
+	for _, b := range l.otherVoters() {
 		v := report.Voter{
 			VoterBeat: b.VoterBeat, Heard: !b.At.IsZero(), Age: int64(now.Sub(b.At)), ClockAhead: int64(b.Ahead),
 			Due: b.Due, Trouble: b.Trouble, Usurped: b.Usurped, Disagrees: voters.Disagrees(members, log.Applied, &b.VoterBeat),
@@ -100,7 +100,7 @@ func (l *loop) observeCluster() *report.Leader {
 		RootGoal: l.attr(inode.Root).Goal, MinCopies: l.cfg.MinCopies,
 		Counting: m.Census.Counting(), Complete: m.Census.Complete(), Endangered: m.Census.Counts().Endangered,
 		Overcounted: m.Census.Overcounted(), Moves: moves[:], Limits: m.Limits.Current(), Recovering: m.Recovery.Len(),
-		OpenHosts: m.Census.OpenHosts(), Drains: m.Drains.List(),
+		OpenHosts: m.Census.OpenHosts(), Drains: m.Drains.List(), RepairPause: m.Reserve.Pause(),
 		Returning: len(l.grace.missing), SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
 	}
@@ -197,7 +197,7 @@ func (l *loop) tookOver() {
 		Ready: time.Duration(journal.BootTime() - how.Won).Seconds(),
 	}
 	if l.net != nil {
-		for _, b := range l.net.Beats() {
+		for _, b := range l.otherVoters() {
 			if b.ID == f.From {
 				f.FromName = b.Name
 			}

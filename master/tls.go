@@ -79,8 +79,8 @@ func (l *loop) observeTLS(servers []wire.ServerStatus) *wire.TLSStatus {
 		}
 	}
 	if l.net != nil {
-		for _, b := range l.net.Beats() {
-			add(voterPeer(&b), !b.At.IsZero(), b.Features)
+		for _, b := range l.otherVoters() {
+			add(voterPeer(&b), b.What != 0, b.Features)
 		}
 	}
 	connected := map[string]wire.Features{}

@@ -38,6 +38,9 @@ const (
 	EventDrainEnded     EventKind = "drain-ended"
 	EventDrainCancelled EventKind = "drain-cancelled"
 
+	EventRepairPaused  EventKind = "repair-paused" // it cannot fit
+	EventRepairResumed EventKind = "repair-resumed"
+
 	EventClassCreated EventKind = "class-created"
 	EventClassChanged EventKind = "class-changed"
 	EventClassRemoved EventKind = "class-removed"
@@ -48,7 +51,7 @@ const (
 	EventLimitsChanged EventKind = "limits-changed"
 	EventLabelsChanged EventKind = "labels-changed"
 	EventQuotaChanged  EventKind = "quota-changed"
-	EventTrashEvicted  EventKind = "trash-evicted"
+	EventTrashEvicted  EventKind = "trash-evicted" // its ID is the cause: space, quota or memory
 	EventSessionEnded  EventKind = "session-ended"
 
 	EventSnapCreated  EventKind = "snapshot-created" // by hand; these are about a directory
@@ -82,6 +85,7 @@ func EventKinds() []EventKind {
 		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
 		EventUnknownRemoved, EventCheckFailed, EventCheckPassed,
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
+		EventRepairPaused, EventRepairResumed,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventTLSChanged, EventKeyChanged,
 		EventLimitsChanged, EventLabelsChanged, EventQuotaChanged, EventTrashEvicted, EventSessionEnded,

@@ -35,6 +35,9 @@ type Limits struct {
 	Repair  Limit `json:"repair"`
 	Move    Limit `json:"move"`    // drains, misplaced copies and rebalancing together
 	Balance bool  `json:"balance"` // chunkservers are rebalanced
+
+	// NoRepairReserve lets repair fill the disks while so many are away that their copies do not fit.
+	NoRepairReserve bool `json:"no_repair_reserve,omitempty"`
 }
 
 // LimitArgs changes a Limit. What is nil stays.
@@ -49,4 +52,6 @@ type LimitsArgs struct {
 	Repair  LimitArgs `json:"repair"`
 	Move    LimitArgs `json:"move"`
 	Balance *bool     `json:"balance,omitempty"`
+
+	RepairReserve *bool `json:"repair_reserve,omitempty"`
 }

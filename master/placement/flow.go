@@ -67,6 +67,7 @@ type flow struct {
 
 	families Families
 
+	reserve      repairReserve
 	limits       Limits
 	chunks       [Reasons + 1]int   // in flight
 	limitedUntil [Reasons + 1]int64 // see Work.Limited
@@ -80,7 +81,7 @@ func (f *flow) urgentWork() bool {
 // endRound closes all batches: their orders are about to be sent.
 func (f *flow) endRound() {
 	clear(f.open)
-	f.urgent, f.outrun = false, false
+	f.urgent, f.outrun, f.reserve.waived = false, false, false
 }
 
 func (p *Placement) likenessOf(s *slot) likeness {
@@ -235,6 +236,7 @@ func (p *Placement) load(b *batch, k traveller, out *[]Order) {
 	p.servers[b.target].promised += min(uint64(size)+chunkExtra, promise)
 	p.flow.charge(p.servers[b.source], b.reason, 0, size)
 	p.flow.charge(p.servers[b.target], b.reason, 0, size)
+	p.flow.reserve.spend(b.reason, uint64(size))
 	p.flow.chunks[b.reason]++
 	p.table.at(ref).flags |= slotBusy
 	p.flow.copying[o.chunk] = o

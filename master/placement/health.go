@@ -60,7 +60,7 @@ func (p *Placement) Hasten(now int64, id chunk.ID) (out []Order, copying bool) {
 	if !ok || p.hold != 0 {
 		return nil, false
 	}
-	p.flow.now = now
+	p.flow.now, p.flow.reserve.waived = now, true
 	p.consider(now, ref, &out)
 	p.flow.endRound()
 	o := p.flow.copying[id]

@@ -332,7 +332,9 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 		return busy
 	}
 	homes := families.homes(id, s)
-	if !heal && len(homes) == 0 && p.join(ref, w, out) {
+	grows := p.flow.reason == ForRepair && len(v.bad) == 0 // a bad copy gives its space back
+	allowed := !grows || p.flow.reserve.allows(len(v.valid) == 1 && s.goal() > 2)
+	if allowed && !heal && len(homes) == 0 && p.join(ref, w, out) {
 		return settled
 	}
 	sources := make([]int, 0, len(v.valid))
@@ -358,6 +360,8 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 		to = q.target()
 	}
 	switch {
+	case to != nil && !allowed:
+		p.flow.reserve.withheld = true
 	case to != nil:
 		p.layout.effort += orderEffort
 		p.launch(ref, w, to, prefer(sources, func(i int) bool { return p.health.reach(to.srv, p.servers[i]) }), out)

@@ -132,12 +132,17 @@ func (sb *siblings) order(now int64, due partSet, out *[]Order) (v verdict, rest
 	if len(chosen) > 0 && p.health.troubled() {
 		sources, free = sb.sources(chosen[0].srv)
 	}
+	replacesBad := func(c choice) bool { return sb.parts[c.part].bad }
 	switch {
 	case q.busy || !free:
 		return busy, false
 	case len(chosen) == 0:
 		return stuck, q.resting
+	case !slices.ContainsFunc(chosen, replacesBad) && !p.flow.reserve.allows(sb.urgent() && sb.M > 1):
+		p.flow.reserve.withheld = true
+		return stuck, false
 	}
+	p.flow.reserve.spend(ForRepair, uint64(len(chosen))*uint64(q.size))
 	*out = append(*out, sb.launch(sources, chosen, q.size))
 	return settled, false
 }

@@ -77,6 +77,7 @@ func (s *State) serverAt(id chunk.Server) (int, bool) {
 
 func (o *ServerSeen) apply(s *State, e *Entry, _ *Result) {
 	info := ServerInfo{ID: o.ID, Addr: o.Addr, Labels: o.Labels, Seen: e.Time}
+	s.absences.drop(o.ID)
 	if i, ok := s.serverAt(o.ID); ok {
 		s.servers[i] = info
 	} else {
@@ -94,6 +95,7 @@ func (o *ServerForget) apply(s *State, _ *Entry, r *Result) {
 	s.topology = s.topology.without(o.ID)
 	s.disks = slices.DeleteFunc(s.disks, func(d Disk) bool { return d.Server == o.ID })
 	s.maintained.drop(o.ID)
+	s.absences.drop(o.ID)
 	s.drains.forgetServer(o.ID)
 }
 

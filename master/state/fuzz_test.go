@@ -57,6 +57,7 @@ func someOps() []Op {
 		&AddCredential{"render", auth.PublicKey{1}, someRule}, &SetRule{"render", someRule}, &RetireKey{"render"},
 		&AddKey{"render", auth.PublicKey{2}}, &SetRates{"render", auth.Rates{Read: 1, Ops: 2}}, &RevokeCredential{"render"},
 		&ConfinedOpen{SessionOpen{"host", "/mnt", "/", true}, auth.PublicKey{1}, 2},
+		&DescribeVoters{[]Voter{{1, 2, "host", "0.6.0", 3}}}, &ServerAbsent{1, 2, []chunk.ID{3}},
 		&LoadExports{someExports}, &someEnrol, &ForgetEnrolled{[]string{"exports:01"}},
 		&SetLimits{AllLimits, Limits{1, 2, 3, 4, true}},
 		&SetDisk{Disk{1, 2, "/disk", DiskAbsent}},

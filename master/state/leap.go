@@ -47,6 +47,7 @@ func (o *Leap) apply(s *State, _ *Entry, _ *Result) {
 	s.head.session += leapSessions
 	s.terms.parted = s.terms.granted
 	s.mounts.summaries = nil // the lost entries may have widened them
+	s.absences = nil         // or ended them
 }
 
 // Adopt gives a chunk that nobody writes the version of its copies, which a writer of the

@@ -42,6 +42,15 @@ const (
 	AllLimits = LimitBalance<<1 - 1
 )
 
+// These have no field, and need the feature Release6.
+const (
+	LimitReserveOff LimitSet = LimitBalance << (1 + iota)
+	LimitReserveOn
+)
+
+// RepairReserveOff reports whether repair may use all space even if it cannot fit.
+func RepairReserveOff(s *State) bool { return s.reserveOff }
+
 // SetLimits changes some of the limits, so that two operators do not undo each other's changes.
 type SetLimits struct {
 	Which LimitSet
@@ -78,6 +87,9 @@ func (o *SetLimits) apply(s *State, _ *Entry, _ *Result) {
 	}
 	if o.Which&LimitBalance != 0 {
 		l.BalancePaused = o.To.BalancePaused
+	}
+	if o.Which&(LimitReserveOff|LimitReserveOn) != 0 {
+		s.reserveOff = o.Which&LimitReserveOff != 0
 	}
 }
 

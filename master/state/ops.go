@@ -127,6 +127,9 @@ var ops = [...]func() Op{
 	OpRepairSnap:     emptyOp[RepairSnap],
 	OpSnapAbove:      emptyOp[SnapAbove],
 
+	OpDescribeVoters: emptyOp[DescribeVoters],
+	OpServerAbsent:   emptyOp[ServerAbsent],
+
 	OpSetQuota:    emptyOp[SetQuota],
 	OpQuotaPassed: emptyOp[QuotaPassed],
 }

@@ -51,6 +51,9 @@ type State struct {
 	topology    Topology
 	limits      Limits
 	tlsOnly     bool
+	reserveOff  bool // see RepairReserveOff
+	voters      []Voter
+	absences    absenceList
 	credentials Credentials
 	keys        *ClusterKeys // nil: the cluster key was never changed
 	terms       termTable

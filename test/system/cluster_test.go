@@ -25,6 +25,7 @@ var program string
 var slow = []string{
 	"TestHealthChecks", "TestFull", "TestPrometheus", "TestNeverReached", "TestReleasedTrash", "TestKillWaiting",
 	"TestMaintenance", "TestSick", "TestLittleMemory", "TestPrograms", "TestMooseFSTools", "TestMirrorCommands",
+	"TestDayAfterAPowerCut",
 	"TestClusterNetwork",
 }
 

@@ -26,16 +26,18 @@ type sites struct{ a, b siteHost }
 
 func newSites(t *testing.T) sites {
 	c, work := newCluster(t), t.TempDir()
-	add := func(name string) siteHost {
-		s := siteHost{c.machine(name, "10.77.2.", name, ""), work}
-		s.run(fmt.Sprintf(`rm /etc/varve/cluster.key
+	return sites{c.site("a", work), c.site("b", work)}
+}
+
+// site starts a cluster of its own on one host.
+func (c *cluster) site(name, work string) siteHost {
+	s := siteHost{c.machine(name, "10.77.2.", name, ""), work}
+	s.run(fmt.Sprintf(`rm /etc/varve/cluster.key
 			printf '[cluster]\nmasters = ["%[1]s:9421"]\n[chunkd]\nlimit = "4GiB"\nmasters = ["%[1]s:9420"]\n' > /etc/varve/varve.toml
 			varve init`, s.Addr))
-		s.boot()
-		s.run(`varve goal set 1 $M`)
-		return s
-	}
-	return sites{add("a"), add("b")}
+	s.boot()
+	s.run(`varve goal set 1 $M`)
+	return s
 }
 
 func (s siteHost) boot() {

@@ -63,6 +63,9 @@ func (a *arena) fillDisks(c *testbed.Cluster, percent int) error {
 	if _, err := c.Tool(nil, "trashtime", "set", "0", a.beside.dir); err != nil {
 		return err
 	}
+	if _, err := c.Tool(nil, "limits", "--repair-reserve", "off"); err != nil { // a lost disk is repaired at any percentage
+		return err
+	}
 	b := &ballast{dir: filepath.Join(a.beside.dir, "ballast"), percent: percent}
 	err := c.AwaitStatus(nil, time.Minute, "all disks", func(s *wire.Status) bool {
 		b.most = 0

@@ -96,19 +96,27 @@ func (c *Census) onOneHost(stripes *wire.StripeStatus) uint64 {
 	return 0
 }
 
-// allPresent reports whether no chunkserver and no disk is away that a writer may have written to. Only then is it
-// certain that a fresh chunk without copies has not been written yet, rather than gone missing.
+// allPresent reports whether no chunkserver and no disk is away that a writer may have written to.
 func (c *Census) allPresent() bool { return !c.servers.Missing() && c.disks.unsettled() == 0 }
+
+// unwritten reports whether a chunk without valid copies has not been written yet, rather than gone missing.
+func (c *Census) unwritten(k *state.ChunkInfo, away absentees) bool {
+	return k.Fresh && c.disks.unsettled() == 0 && !away.mayHold(k) && !c.replicas.damaged(k.ID)
+}
 
 // stats is placement's, without the chunks among the missing that were created ahead of their writers: a master that
 // begins to lead knows of no copies of them.
 func (c *Census) stats() placement.Stats {
 	p := c.replicas.plan.Stats()
-	if p.Missing == 0 || !c.allPresent() {
+	if p.Missing == 0 || c.disks.unsettled() > 0 {
+		return p
+	}
+	away := c.servers.absentees()
+	if away.unrecorded > 0 {
 		return p
 	}
 	c.host.State().Leases(func(k state.ChunkInfo) bool {
-		if k.Fresh && len(c.replicas.Valid(k.ID)) == 0 && !c.replicas.damaged(k.ID) {
+		if k.Fresh && len(c.replicas.Valid(k.ID)) == 0 && c.unwritten(&k, away) {
 			p.Missing--
 		}
 		return p.Missing > 0
@@ -160,6 +168,8 @@ func (c *Census) Servers() []wire.ServerStatus {
 		out.Until, out.Maintenance = maintained[known.ID]
 		if s := c.servers.byID[known.ID]; s != nil {
 			c.describe(out, s)
+		} else if r, ok := state.AbsenceOf(c.host.State(), known.ID); ok {
+			out.Seen = max(out.Seen, c.host.Now().Sub(time.Unix(0, r.Since)).Seconds())
 		}
 		c.disks.describe(out, known.ID)
 	}
@@ -226,9 +236,10 @@ func (c *Census) MissingFrom(at uint64, found func(chunk.ID, wire.MissingChunk) 
 		return c.lostChunksFrom(uint32(at-lostFrom), away, found)
 	}
 	if plan.Stats().Missing > 0 || c.Overcounted() {
+		servers := c.servers.absentees()
 		next = plan.MissingFrom(at, missingStep, func(id chunk.ID) bool {
 			k, ok := c.host.State().Chunk(id)
-			return !ok || k.Fresh && c.allPresent() && !c.replicas.damaged(id) || stripeCensus{c.replicas}.lost(&k.ChunkSlot) ||
+			return !ok || c.unwritten(&k, servers) || stripeCensus{c.replicas}.lost(&k.ChunkSlot) ||
 				found(id, c.missingChunk(&k, away))
 		})
 	}

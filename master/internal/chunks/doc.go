@@ -34,10 +34,12 @@
 //	clones        copy-on-write of chunks that files share
 //	renumberer    the same for a chunk that files have shared, or whose versions run out
 //	versions      replica recovery: a new version for the copies of a lease, after one has failed
+//	absences      the leases that may depend on a chunkserver that is down, for the next leader
 //	Converter     codes chunks, folds overlays, and makes copies of stripes again
 //	Streams       the parts that mounts write themselves
 //	Leases        grants, renews and ends leases
 //	Limits        how fast chunks are repaired and moved
+//	Reserve       the space that a repair leaves free if it cannot fit
 //	Maintenance   chunkservers whose absence starts no repair
 //	Revocations   tells chunkservers which credentials are revoked or changed
 //	Registry      registration, reports and heartbeats, and their takeover by a new leader

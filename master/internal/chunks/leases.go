@@ -132,7 +132,7 @@ func (l *Leases) renewable(c Change, id chunk.ID) error {
 	}
 	k, _ := l.host.State().Chunk(id)
 	placeable := l.versions.isUnused(&k) && (k.Fresh || len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino))
-	if placeable || !l.servers.Missing() || !l.servers.Await(c) {
+	if placeable || !l.servers.absentees().mayHold(&k) || !l.servers.Await(c) {
 		l.versions.raise(&wire.LeaseFail{Chunk: id}, func(err error) {
 			if now, _ := l.host.State().Chunk(id); now.Lease != k.Lease {
 				err = nil // it has ended meanwhile: c gets another

@@ -34,7 +34,7 @@ func (l *Limits) Current() *wire.Limits {
 	return &wire.Limits{
 		Repair:  wire.Limit{Rate: set.RepairRate, DiskTime: cmp.Or(set.RepairDiskTime, repairDiskTime)},
 		Move:    wire.Limit{Rate: set.MoveRate, DiskTime: cmp.Or(set.MoveDiskTime, moveDiskTime)},
-		Balance: !set.BalancePaused,
+		Balance: !set.BalancePaused, NoRepairReserve: state.RepairReserveOff(l.host.State()),
 	}
 }
 
@@ -46,7 +46,7 @@ func (l *Limits) Change(args *wire.LimitsArgs, by string, done func(*wire.Limits
 		done(nil, err)
 	case op.Which == 0:
 		done(l.Current(), nil)
-	case !l.host.MastersHave(wire.CopyLimits):
+	case !l.host.MastersHave(wire.CopyLimits), args.RepairReserve != nil && !l.host.MastersHave(wire.Release6):
 		done(nil, errOldMaster)
 	default:
 		l.host.Log(op, func(res state.Result, err error) {
@@ -74,7 +74,11 @@ func describeLimits(l *wire.Limits) string {
 	if !l.Balance {
 		balance = "paused"
 	}
-	return fmt.Sprintf("repair %s; moves %s; rebalancing %s", one(l.Repair), one(l.Move), balance)
+	text := fmt.Sprintf("repair %s; moves %s; rebalancing %s", one(l.Repair), one(l.Move), balance)
+	if l.NoRepairReserve {
+		text += "; no repair reserve"
+	}
+	return text
 }
 
 func checkLimit(a wire.LimitArgs) error {
@@ -98,6 +102,12 @@ func limitsOp(args *wire.LimitsArgs) *state.SetLimits {
 	setLimit(op, state.LimitMoveDiskTime, &op.To.MoveDiskTime, args.Move.DiskTime)
 	if args.Balance != nil {
 		op.Which, op.To.BalancePaused = op.Which|state.LimitBalance, !*args.Balance
+	}
+	switch on := args.RepairReserve; {
+	case on != nil && !*on:
+		op.Which |= state.LimitReserveOff
+	case on != nil || args.Reset: // an older master ignores it, and beside one the reserve cannot be off
+		op.Which |= state.LimitReserveOn
 	}
 	return op
 }

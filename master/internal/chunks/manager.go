@@ -26,6 +26,7 @@ type Manager struct {
 	Census       *Census
 	Topology     *Topology
 	Limits       *Limits
+	Reserve      *Reserve
 	Capacity     *Capacity
 	ClassCensus  *ClassCensus
 	Revocations  *Revocations
@@ -86,6 +87,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
 		recovery: recovery, clones: clones, conflicts: conflicts{}, topology: topology,
 		revocations: revocations,
+		absences:    &absences{term: t, servers: servers, versions: versions, passed: t.begun, logging: map[chunk.Server]bool{}},
 	}
 	reclassifier := &reclassifier{term: t, replicas: replicas, finder: converter.finder}
 	replicas.classes.reclassifier = reclassifier
@@ -110,6 +112,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		Adopter: adopter, Unknown: &Unknown{census: census, Adopter: adopter},
 		Topology: topology,
 		Limits:   &Limits{term: t, plan: replicas.plan},
+		Reserve:  &Reserve{term: t, servers: servers, disks: disks},
 		term:     t,
 		absent:   rollCall{term: t, servers: servers},
 
@@ -165,6 +168,7 @@ func (m *Manager) Tick() {
 	m.Capacity.tick()
 	m.ClassCensus.tick(m.Census)
 	m.Health.update()
+	m.Reserve.tick(m.Moves)
 	m.Replicator.checkSharing()
 	m.Replicator.dispatch(stepsPerTick)
 	m.Replicator.trimmer.tick()
@@ -175,6 +179,7 @@ func (m *Manager) Tick() {
 	m.Recovery.Retry()
 	m.Maintenance.expire()
 	m.Disks.tick()
+	m.Registry.absences.tick()
 	m.Audits.tick()
 	m.Audits.comparer.tick()
 	m.Verifier.tick()

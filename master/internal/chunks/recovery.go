@@ -146,10 +146,11 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 		return nil, false
 	}
 	file, lacking := r.attr(info.Ino), r.disks.unsettled() // chunkservers that lack a disk count as away
+	away := r.servers.absentees()
 	f := &reconcile.Facts{
 		Now: r.nanos(), Epoch: r.host.Epoch(), Chunk: info, Size: file.Size, Mtime: file.Mtime,
 		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id],
-		Missing: r.servers.Missing() || lacking > 0, Away: r.servers.away() + lacking,
+		Missing: away.mayHold(&info) || lacking > 0, Away: away.count(&info) + lacking,
 		Reassigns: r.host.MastersHave(wire.Reassignment), SetLost: r.replicas.plan.Healing().SetLost(id),
 	}
 	slices.Sort(f.Up)

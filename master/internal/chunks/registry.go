@@ -25,6 +25,7 @@ type Registry struct {
 	health   *Health
 	recovery *Recovery
 	clones   *clones
+	absences *absences
 
 	revocations *Revocations
 
@@ -113,14 +114,14 @@ func (r *Registry) registerOnStandby(q *registration) {
 	}
 }
 
-// enroll logs a chunkserver that is new, or has another address or other labels, and admits it.
+// enroll logs a chunkserver that is new, was absent, or has another address or other labels, and admits it.
 func (r *Registry) enroll(q *registration) {
 	addr, known := r.servers.advertised(q.conn, q.Register), r.host.State().Servers()
 	i := slices.IndexFunc(known, func(s state.ServerInfo) bool { return s.ID == q.Server })
 	switch {
 	case q.conn.Err() != nil: // it has waited, and the operator may have forgotten the chunkserver since it died
 		q.refuse(q.conn.Err())
-	case i >= 0 && known[i].Addr == addr && known[i].Labels == q.Labels:
+	case i >= 0 && known[i].Addr == addr && known[i].Labels == q.Labels && !r.absences.recorded(q.Server):
 		r.admit(q)
 	case i < 0 && len(known) >= placement.MaxServers:
 		r.refuseForNow(q, status.Errorf(status.Busy, "%d chunkservers are known, the most there can be; "+
@@ -152,6 +153,11 @@ func (r *Registry) admit(q *registration) {
 		r.refuseOld(q)
 		return
 	}
+	if r.leads && r.absences.recorded(q.Server) { // since enroll
+		r.enroll(q)
+		return
+	}
+	r.absences.admitted(q.Server)
 	s := r.servers.byID[q.Server]
 	if s == nil {
 		s = &server{id: q.Server}

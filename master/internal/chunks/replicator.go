@@ -265,7 +265,7 @@ func (r *Replicator) preempt(c *state.ChunkInfo) {
 // bytes of a block that is bad on the others. The repair finds that out by failing, some time before they are reported.
 func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
 	p, now, unreplaced := r.preempted[id], r.host.Now(), r.unreplaced(id)
-	if p == nil && unreplaced {
+	if p == nil && (unreplaced || r.withheld(id)) {
 		p = &preemption{at: now}
 		r.preempted[id] = p
 	}
@@ -286,6 +286,15 @@ func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
 	}
 	r.host.Waits().UntilDeadline(wait.For(wait.ServerBack), r.nanos(), w.Retry) // until the next tick at most
 	return true
+}
+
+// withheld reports whether a chunk has too few copies to be written, and the Reserve keeps it from getting more.
+func (r *Replicator) withheld(id chunk.ID) bool {
+	if !r.replicas.plan.Background().Withheld() {
+		return false
+	}
+	c, _ := r.host.State().Chunk(id)
+	return len(r.replicas.Valid(id)) < c.Policy().Quorum(r.cfg.MinCopies)
 }
 
 // unreplaced reports whether a chunk has a damaged copy, and too few valid ones.

@@ -28,8 +28,8 @@ func (r *Registry) takeOver(standby *Servers) {
 		if !s.connected() {
 			continue
 		}
-		if r.rollback.judge(&s.reg) != nil {
-			s.conn.Close() // it hears why when it registers again
+		if r.rollback.judge(&s.reg) != nil || r.absences.recorded(s.id) {
+			s.conn.Close() // it has to register again
 			continue
 		}
 		r.servers.attach(s, s.conn)

@@ -75,7 +75,7 @@ func (v *versions) raise(m *wire.LeaseFail, done func(error)) {
 	v.raising[id] = true
 	begin := func() {
 		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), m.Failed, v.host.Epoch())
-		r.Blind, r.Next = v.servers.Missing() || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1)
+		r.Blind, r.Next = v.servers.absentees().mayHold(&info) || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1)
 		r.Refill, r.Durable = m.Refill, m.Durable
 		// Right after a change of the leader its copies are most likely about to be reported.
 		r.Unused = v.isUnused(&info) || r.Refills(&info) && v.host.Now().Sub(v.begun) >= v.cfg.ServerWait
@@ -117,7 +117,7 @@ func (v *versions) conclude(r *reconcile.Raise, answers acks, done func(error)) 
 	if diskAway && len(reconcile.Good(answers)) == 0 {
 		answers = doubtNoChunk(v.disks, answers)
 	}
-	outcome, set, err := r.Judge(&info, v.servers.Missing() || diskAway, answers)
+	outcome, set, err := r.Judge(&info, v.servers.absentees().mayHold(&info) || diskAway, answers)
 	record := v.replicas.plan.LeaseFail
 	switch {
 	case err != nil:

@@ -1,7 +1,9 @@
 package report
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/varvefs/varve/wire"
 )
@@ -21,6 +23,24 @@ func (l *Leader) moves() (list []wire.MoveStatus, repair *wire.RepairStatus) {
 		list = append(list, m)
 	}
 	return list, repair
+}
+
+// repairPause reports a repair that has stopped at its reserve.
+func (f *findings) repairPause() {
+	why, away := f.Leader.RepairPause, f.Leader.away()
+	if why == "" || len(away) == 0 { // the last ones are reporting their copies
+		return
+	}
+	if more := len(away) - maxNamed; more > 0 {
+		away = append(away[:maxNamed], fmt.Sprintf("and %d more", more))
+	}
+	f.add(wire.Problem{
+		Kind: "repair-paused", Level: wire.LevelRisk,
+		Text: fmt.Sprintf("Repair is paused: %s. It waits for %s.", why, strings.Join(away, ", ")),
+		Remedy: "Bring them back, or add disks. The command lets repair go on without them: it then purges the trash " +
+			"and fills the disks, so that writes may fail.",
+		Command: "varve limits --repair-reserve off",
+	})
 }
 
 // balance returns what rebalancing has left to do; nil: nothing.

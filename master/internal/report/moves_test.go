@@ -38,3 +38,17 @@ func TestFullServersBesideEmptyOne(t *testing.T) {
 	l.Limits.Balance = false
 	want("is paused", "varve limits --balance on")
 }
+
+func TestPausedRepair(t *testing.T) {
+	in := healthy()
+	l := in.Leader
+	l.Servers[0].State, l.RepairPause = "down", "no room"
+	l.Moves = []wire.MoveStatus{{Reason: wire.MoveRepair, RepairStatus: wire.RepairStatus{Chunks: 1}}}
+	s := Status(in)
+	said := fmt.Sprint(s.Advice, s.Repair.Waits)
+	for _, want := range []string{"no room. It waits for chunkserver " + l.Servers[0].Addr, "--repair-reserve off", "do not fit"} {
+		if !strings.Contains(said, want) {
+			t.Errorf("%q is not in %s", want, said)
+		}
+	}
+}

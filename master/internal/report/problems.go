@@ -158,6 +158,7 @@ func (f *findings) chunks() {
 		f.addLack(p, s.Chunks.Replicating)
 	}
 	f.stripes()
+	f.repairPause()
 	f.unknown()
 	f.oneHost()
 	f.misplaced()

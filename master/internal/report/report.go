@@ -69,6 +69,8 @@ type Leader struct {
 	Delayed    bool   // repair waits for a chunkserver that has just gone
 	Recovering int    // chunks of dead writers that are being reconciled
 
+	RepairPause string // why repair leaves the remaining space to writes; "": it does not
+
 	Overcounted   bool  // the counts of chunks may still have copies of a chunkserver that has gone
 	CodingBlocked error // names those who know no stripes, and so keep chunks from being coded; nil: all do
 

@@ -32,6 +32,9 @@ const inMaintenance = "a chunkserver is in maintenance"
 
 // whyNoCopies says what keeps chunks from being copied; "": nothing known, it may begin at any moment.
 func (l *Leader) whyNoCopies() string {
+	if l.RepairPause != "" {
+		return "the copies do not fit until chunkservers or disks are back"
+	}
 	up := l.serversUp()
 	short := l.mayRebuild(up) // there is a chunk that another server could take
 	for goal, row := range l.Chunks.Matrix {

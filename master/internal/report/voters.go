@@ -77,6 +77,8 @@ func (q *Quorum) describeVoter(v *Voter, member bool) wire.MasterStatus {
 	}
 	if v.Heard {
 		s.Seen = seconds(v.Age)
+	}
+	if v.Heard || v.What != 0 { // the changelog has the role
 		switch {
 		case q.Leader == v.ID:
 			s.Role = "leader"

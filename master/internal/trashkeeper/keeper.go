@@ -88,7 +88,7 @@ type Keeper struct {
 
 // New makes a Keeper, which must be closed.
 func New(host Host, st *state.State, quotas Quotas, cfg Config) *Keeper {
-	reclaim := reclaimer{host: host, st: st, cfg: cfg, announced: map[string]time.Time{}}
+	reclaim := reclaimer{host: host, st: st, cfg: cfg, evicted: map[string]uint64{}}
 	return &Keeper{host: host, st: st, quotas: quotas, cfg: cfg, reclaim: reclaim}
 }
 
@@ -117,11 +117,11 @@ func (k *Keeper) Tick() {
 		until = 0 // restores go on
 	}
 	if due, ok := k.st.TrashDue(); ok && due <= until && (k.st.Returning() || !k.reclaim.urgent()) {
-		k.purge(&state.Expire{Until: until, Max: BatchSize})
+		k.purge(&state.Expire{Until: until, Max: BatchSize}, nil)
 	} else if held {
 		return
-	} else if op := k.reclaim.next(); op != nil {
-		k.purge(op)
+	} else if op, why := k.reclaim.next(); op != nil {
+		k.purge(op, why)
 	} else if k.reclaim.urgent() {
 		k.host.Post(k.Tick)
 	}
@@ -139,8 +139,9 @@ func (k *Keeper) ExpiresFrom() int64 {
 	return 0
 }
 
-// purge logs an operation of Tick. If more is due, it continues after the loop has served other requests.
-func (k *Keeper) purge(op state.Op) {
+// purge logs an operation of Tick. If more is due, it continues after the loop has served other requests. early is
+// nil for entries whose time is over.
+func (k *Keeper) purge(op state.Op, early *cause) {
 	k.purging = true
 	before := size(k.st)
 	k.host.Log(op, func(res state.Result, err error) {
@@ -149,8 +150,12 @@ func (k *Keeper) purge(op state.Op) {
 		}
 		k.Changed(&res)
 		k.host.CountPurged(int(res.Count))
+		shrunk := before - min(before, size(k.st))
+		if early != nil && res.Count > 0 {
+			k.reclaim.announce(early, uint64(res.Count))
+		}
 		// Chunks that snapshots or other files have are not freed.
-		k.reclaim.purged(min(before-min(before, size(k.st)), uint64(len(res.Effects.Freed))*chunk.Size*inode.GoalMax))
+		k.reclaim.purged(min(shrunk, uint64(len(res.Effects.Freed))*chunk.Size*inode.GoalMax))
 		if res.More || k.reclaim.urgent() {
 			k.host.Post(k.Tick)
 		}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -213,6 +214,15 @@ func TestReclaim(t *testing.T) {
 	reclaim(nil, 0) // the space is about to be free
 	f.Advance(freeDelay)
 	reclaim(status.NoSpace, 0)
+	f.wantEvictions("space")
+}
+
+// wantEvictions checks that the events account for all entries that were purged.
+func (f *fixture) wantEvictions(cause string) {
+	f.T.Helper()
+	if n := len(f.Events); n == 0 || f.Events[n-1].ID != cause || !strings.HasSuffix(f.Events[n-1].Text, fmt.Sprint(": ", f.purged)) {
+		f.T.Fatalf("%d entries were purged for %s; events: %+v", f.purged, cause, f.Events)
+	}
 }
 
 func TestOneDirectoryIsRestoredAtATime(t *testing.T) {

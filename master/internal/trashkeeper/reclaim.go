@@ -1,8 +1,8 @@
 package trashkeeper
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -41,7 +41,7 @@ type reclaimer struct {
 	waiting  []func(error) // the answers to mounts whose writes find no space
 	over     []uint32      // accounts that may exceed the quotas of their users
 
-	announced map[string]time.Time // by the subject of the event
+	evicted map[string]uint64 // entries, by the name of the cause
 }
 
 // CheckSpace finds out how much was written below the low-water mark since its last call, and whose trash exceeds a
@@ -183,54 +183,69 @@ func (r *reclaimer) want(bytes uint64) {
 	r.wanted = bytes
 }
 
-// next returns the next operation that purges entries early; nil: there is none in this turn.
-func (r *reclaimer) next() state.Op {
+// next returns the next operation that purges entries early, and why; nil: there is none in this turn.
+func (r *reclaimer) next() (state.Op, *cause) {
 	if r.aboveMemory() {
 		op := trash.ForMemory(r.st, r.cfg.Memory)
-		r.announce(op.Accounts[0])
-		return op
+		return op, forMemory.of(r.st, op.Accounts[0])
 	}
 	for ; len(r.over) > 0; r.over = r.over[1:] {
 		if list := trash.Excess(r.st, r.over[0], BatchSize); len(list) > 0 {
-			return &state.PurgeEntries{Entries: list}
+			return &state.PurgeEntries{Entries: list}, forQuota.at(r.st, list[0])
 		}
 	}
 	if r.wanted == 0 {
-		return nil
+		return nil, nil
 	}
 	if !r.st.Trash().Upgraded() { // version 1 has only the order of expiry
 		if due, ok := r.st.TrashDue(); ok && size(r.st) > 0 {
-			return &state.Expire{Until: due, Max: BatchSize}
+			return &state.Expire{Until: due, Max: BatchSize}, &forSpace
 		}
 		r.end()
-		return nil
+		return nil, nil
 	}
 	list, _, done := r.eviction.Next(r.st, r.wanted, BatchSize, r.helps())
 	if len(list) > 0 {
-		return &state.PurgeEntries{Entries: list}
+		return &state.PurgeEntries{Entries: list}, forSpace.at(r.st, list[0])
 	}
 	if done {
 		r.end()
 	}
-	return nil
+	return nil, nil
 }
 
-// announce records, once an hour for each tenant or user, that the account of an entry loses for lack of memory.
-func (r *reclaimer) announce(entry inode.Ino) {
-	t, now := r.st.Trash(), r.host.Now()
-	a, _ := t.AccountByID(t.AccountID(entry))
-	who := r.st.PathOf(a.Tenant)
-	if who == "" {
-		who = fmt.Sprint("user ", a.Uid)
+// cause is why entries are purged early, and whose the first of them is.
+type cause struct{ name, text, who string }
+
+var (
+	forSpace  = cause{name: "space", text: "disks run full"}
+	forQuota  = cause{name: "quota", text: "the user has more in the trash than the user's quota"}
+	forMemory = cause{name: "memory", text: "the trash takes more memory than the setting master.trash-memory allows"}
+)
+
+// of adds the tenant or the user of an entry.
+func (c cause) of(st *state.State, entry inode.Ino) *cause {
+	a, _ := st.Trash().AccountByID(st.Trash().AccountID(entry))
+	c.who = cmp.Or(st.PathOf(a.Tenant), fmt.Sprint("user ", a.Uid))
+	return &c
+}
+
+// at is of for the entry at a place.
+func (c cause) at(st *state.State, p state.TrashPlace) *cause {
+	e, _ := st.Trash().At(p)
+	return c.of(st, e.Ino)
+}
+
+// announce records an early purge. The log of events thins out those with one ID, so each has the running sum.
+func (r *reclaimer) announce(c *cause, entries uint64) {
+	if r.evicted[c.name] == 0 {
+		r.cfg.Log.Warn("the trash is given up early; see 'varve events --kind trash'", "of", c.who, "why", c.text)
 	}
-	maps.DeleteFunc(r.announced, func(_ string, at time.Time) bool { return now.Sub(at) > time.Hour })
-	if _, known := r.announced[who]; known {
-		return
-	}
-	r.announced[who] = now
-	const why = "it has the most in the trash, which takes more memory than the setting master.trash-memory allows"
-	r.host.Record(wire.Event{Kind: wire.EventTrashEvicted, Subject: who, Text: why})
-	r.cfg.Log.Warn("the trash is given up early", "of", who, "why", why)
+	r.evicted[c.name] += entries
+	r.host.Record(wire.Event{
+		Kind: wire.EventTrashEvicted, Subject: c.who, ID: c.name,
+		Text: fmt.Sprintf("%s; entries purged early: %d, under this leader: %d", c.text, entries, r.evicted[c.name]),
+	})
 }
 
 // helps returns a function that reports whether purging a file frees space on a disk that is short of it. If no

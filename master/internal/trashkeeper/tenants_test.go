@@ -91,7 +91,8 @@ func TestTrashMemoryIsBounded(t *testing.T) {
 			c.flood(f, i)
 		}
 		f.k.Tick()
-		if f.Run(); len(f.Events) != 1 || f.Events[0].Subject != "/busy" {
+		f.Run()
+		if f.wantEvictions("memory"); f.Events[0].Subject != "/busy" {
 			t.Errorf("%s: events %+v", name, f.Events)
 		}
 		if n, err := f.k.Status().Inodes, f.State.Check(); n > c.most || n < c.most/2 || !f.State.InTrash(thesis) || err != nil {

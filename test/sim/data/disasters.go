@@ -32,9 +32,10 @@ type disaster struct {
 	name   string
 	strike func(*site)
 	small  bool // it needs small disks, and a run of its own
+	quorum bool // a run that begins with it has three masters
 }
 
-const kindsOfDisaster = 15
+const kindsOfDisaster = 16
 
 var disasters = [kindsOfDisaster]disaster{
 	{name: "blackouts", strike: (*site).loseAllPower},
@@ -49,6 +50,7 @@ var disasters = [kindsOfDisaster]disaster{
 	{name: "shared chunks lost", strike: (*site).loseSharedChunk},
 	{name: "truncations", strike: (*site).truncateFiles},
 	{name: "snapshots moved", strike: (*site).moveSnapshots},
+	{name: "starts without some hosts", strike: (*site).startWithoutSome, quorum: true},
 	{name: "full of overlays", strike: (*site).fillWithOverlays, small: true},
 	{name: "full and truncated", strike: (*site).fillAndTruncate, small: true},
 	{name: "coded for space", strike: (*site).codeForSpace, small: true},
@@ -124,6 +126,9 @@ func (s *site) drawDisasters(first int) []int {
 		moment: never, crisis: never, wrong: never, ruinous: true,
 	}
 	s.plan.delay, s.plan.shortest = pick(s.world, []seed.Nanos{20 * seed.Ms, 300 * seed.Ms}), pageSize
+	if disasters[first].quorum {
+		s.plan.masters = 3
+	}
 	if disasters[first].small {
 		s.plan.room, s.plan.servers, s.plan.delay = smallDisk, 3+s.Rng.IntN(2), 2000*seed.Ms
 	}

@@ -53,8 +53,8 @@
 //
 // TestSeeds/disasters has worlds of a fourth kind (disasters.go): small ones, in three racks, with stripes and snapshots.
 // In place of the nemesis and the programs, one fiber plays the user (user.go), the operator and one or two disasters:
-//   - setbacks.go: all machines lose power; masters or a chunkserver start from earlier copies of their disks; the
-//     metadata is restored from a backup.
+//   - setbacks.go: all machines lose power, and some may stay off; masters or a chunkserver start from earlier copies
+//     of their disks; the metadata is restored from a backup.
 //   - wrecks.go: blocks decay in all copies; hosts and racks are lost; a part comes back that was rebuilt.
 //   - space.go: files are truncated, snapshots are moved, and small disks are filled.
 //

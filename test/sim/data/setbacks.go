@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/journal"
@@ -42,6 +43,51 @@ func (s *site) loseAllPower() {
 		s.Failf("after a blackout status says: %q", s.status().Problems)
 	}
 	s.newFile(s.anyClass(anyForm), s.fileBlocks())
+}
+
+// startWithoutSome cuts the power of everything, and leaves a chunkserver and, of three, a master off. The user goes on
+// working, also over a further start of the leader, and no operator forgets the chunkserver.
+func (s *site) startWithoutSome() {
+	s.awaitSafe()
+	server, voter := pick(s.world, s.members(s.running())), pick(s.world, s.masters)
+	s.Notef("%s stays off, and %s unless it is the only one", server, voter)
+	if server.cutPower(); len(s.masters) > 1 {
+		voter.cutPower()
+	}
+	s.mounts, s.mount.host.power = nil, false
+	s.mount.kill()
+	s.blackout() // which switches on only what it has switched off
+	s.Sleep(3000 * seed.Ms)
+	s.remount()
+	s.checkFiles()
+	s.work(1 + s.Rng.IntN(3))
+	s.Sleep(10 * beat)
+	s.writeUnderInheritedLease(pick(s.world, []*record{pick(s.world, s.ledger), s.newFile(s.anyClass(anyForm), 4)}))
+	s.checkFiles()
+	if voter.powerOn(); s.One(2) {
+		server.powerOn()
+	} else {
+		s.writeOff(s.hostsWhere(func(h *serverHost) bool { return h == server }), true)
+	}
+}
+
+// writeUnderInheritedLease has the leader restart between a grant and the first write, at times with the mount.
+func (s *site) writeUnderInheritedLease(r *record) {
+	s.keepOpen(r)
+	s.must("lease", s.try(patience, func(m *mount) error {
+		f := m.file(r.ino)
+		if err := f.enterToWrite(); err != nil {
+			return err
+		}
+		defer f.leaveWritten()
+		return m.do(&wire.Lease{Ino: r.ino, First: uint32(r.base / chunk.Size), Count: 1}, &wire.LeaseReply{}, nil)
+	}))
+	leader := s.masters[s.leader()]
+	leader.end()
+	if leader.start(); s.One(2) {
+		s.remount()
+	}
+	s.must("write", s.change(r))
 }
 
 // backup is the masters' directories at some time, with the files of that time.

@@ -40,6 +40,8 @@ func LimitsCommand() *cobra.Command {
 			into(&l.DiskTime, parsePercent))
 	}
 	f.Func("balance", "switch rebalancing between chunkservers `on|off`", into(&args.Balance, parseSwitch))
+	f.Func("repair-reserve", "keep a fifth of the space from a repair that cannot fit while many disks are away: `on|off`",
+		into(&args.RepairReserve, parseSwitch))
 	f.BoolVar(&args.Reset, "reset", false, "return to the defaults")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	s := settings.Add(c, "cluster")
@@ -55,6 +57,8 @@ func LimitsCommand() *cobra.Command {
 			return fmt.Errorf("limits need this version on all masters: %w", err)
 		case err != nil:
 			return err
+		case args.RepairReserve != nil && *args.RepairReserve == limits.NoRepairReserve:
+			return errors.New("the leader is of an earlier version, which has no repair reserve")
 		case asJSON:
 			return json.NewEncoder(c.OutOrStdout()).Encode(limits)
 		}
@@ -114,6 +118,9 @@ func printLimits(out io.Writer, l *wire.Limits) error {
 		fmt.Fprintln(w, "\nrebalancing is on")
 	} else {
 		fmt.Fprintln(w, "\nrebalancing is paused")
+	}
+	if l.NoRepairReserve {
+		fmt.Fprintln(w, "the repair reserve is off: a repair that cannot fit purges the trash and fills the disks")
 	}
 	return w.Flush()
 }

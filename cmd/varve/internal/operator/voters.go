@@ -13,7 +13,7 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// standbyPatience is how long a handover waits for a standby that has missed a heartbeat.
+// standbyPatience is how long a handover waits for a standby that has missed a heartbeat, or is catching up.
 const standbyPatience = 3 * time.Second
 
 // HandoverCommand is 'varve master handover'.
@@ -35,18 +35,24 @@ func HandoverCommand() *cobra.Command {
 		defer cl.Close()
 		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
 		defer cancel()
-		r, took, err := cl.Handover(ctx, to, nil)
-		for begun := time.Now(); status.CodeOf(err) == status.Again && time.Since(begun) < standbyPatience; {
-			time.Sleep(100 * time.Millisecond)
-			r, took, err = cl.Handover(ctx, to, nil)
-		}
-		if err != nil {
+		return awaitStandby(func() error {
+			r, took, err := cl.Handover(ctx, to, nil)
+			if err == nil {
+				fmt.Fprintf(c.OutOrStdout(), "%s (%s) leads, after %v\n", r.Name, r.Addr, took.Round(time.Millisecond))
+			}
 			return err
-		}
-		fmt.Fprintf(c.OutOrStdout(), "%s (%s) leads, after %v\n", r.Name, r.Addr, took.Round(time.Millisecond))
-		return nil
+		})
 	}
 	return c
+}
+
+// awaitStandby repeats a handover that the leader refuses for now.
+func awaitStandby(handOver func() error) error {
+	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		if err := handOver(); status.CodeOf(err) != status.Again || time.Since(begun) >= standbyPatience {
+			return err
+		}
+	}
 }
 
 // AddVoterCommand is 'varve master add'.

@@ -1,0 +1,114 @@
+package chunks
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+const absenceTime = (settleBeats + 1) * time.Second
+
+// leadAnew begins a term that knows only the changelog. The chunkservers that were connected come back.
+func (c *cluster) leadAnew() {
+	alive := slices.DeleteFunc(slices.Clone(c.servers), func(s *fakeServer) bool { return s.conn.err != nil })
+	c.stepDown()
+	c.lead()
+	for _, s := range alive {
+		s.join()
+	}
+}
+
+func TestLongDeadServerHoldsUpNoLease(t *testing.T) {
+	for name, lease := range map[string]func(*cluster) (inode.Ino, wire.ChunkLoc){
+		"a new chunk": (*cluster).create,
+		"an old chunk": func(c *cluster) (inode.Ino, wire.ChunkLoc) {
+			ino, _ := c.store()
+			return ino, c.lease(Mount{}, ino)
+		},
+	} {
+		for _, writer := range []string{"lives", "is dead"} {
+			t.Run(name+" whose writer "+writer, func(t *testing.T) {
+				c := newCluster(t, 4)
+				c.server(1).die()
+				c.server(2).die()
+				c.pass(absenceTime)
+				ino, loc := lease(c)
+				c.leadAnew()
+				if n, seen := c.Census.Counts().Missing, c.Census.Servers()[0].Seen; n != 0 || seen < absenceTime.Seconds() {
+					t.Errorf("%d chunks are missing, and the chunkserver was seen %v s ago", n, seen)
+				}
+				if writer == "lives" {
+					c.must(c.prepare(ino).err)
+					return
+				}
+				c.host.closed = true
+				c.Recovery.Start(loc.Chunk)
+				if c.pass(time.Second); c.Recovery.Len() != 0 {
+					t.Error("the recovery waits")
+				}
+			})
+		}
+	}
+}
+
+// The set of a lease is awaited over any number of terms, and for that lease alone.
+func TestAbsentServerWithTheLastWritesIsAwaited(t *testing.T) {
+	for _, inherited := range []bool{false, true} {
+		c := newCluster(t, 4)
+		ino, loc := c.create()
+		c.write(loc)
+		for _, id := range serversOf(loc) {
+			c.server(id).die()
+		}
+		if inherited {
+			c.leadAnew()
+		}
+		c.pass(absenceTime)
+		later, _ := c.create()
+		c.leadAnew()
+		c.must(c.prepare(later).err)
+		r := c.prepare(ino)
+		c.pass(serverWait + time.Second)
+		wantCode(t, "a lease whose set is down", r.err, status.NoServers)
+
+		c.server(serversOf(loc)[0]).join()
+		r = c.prepare(ino)
+		c.pass(serverWait + absenceTime)
+		c.must(r.err)
+		if r, ok := state.AbsenceOf(c.host.State(), serversOf(loc)[1]); !ok || len(r.Leases) > 0 {
+			t.Errorf("the lease goes on without a chunkserver, whose record is %v", &r)
+		}
+	}
+}
+
+func TestAbsenceEndsBeforeAServerIsUsed(t *testing.T) {
+	for name, back := range map[string]func(*cluster, *fakeServer){
+		"later":       func(c *cluster, s *fakeServer) { c.pass(absenceTime); s.join() },
+		"in the pass": func(c *cluster, s *fakeServer) { c.host.Advance(absenceTime); c.Tick(); s.join() },
+		"before the commit": func(c *cluster, s *fakeServer) {
+			c.Registry.absences.commit(state.ServerAbsent{ID: 1})
+			s.join()
+		},
+		"to the standby": func(c *cluster, s *fakeServer) {
+			c.pass(absenceTime)
+			c.stepDown()
+			s.join()
+			if c.lead(); s.conn.err != nil {
+				s.join()
+			}
+		},
+		"in a lost history":    func(c *cluster, _ *fakeServer) { c.pass(absenceTime); c.host.Apply(&state.Leap{Epoch: 9}) },
+		"beside an old master": func(c *cluster, _ *fakeServer) { c.host.Lacks = wire.Release6; c.pass(absenceTime) },
+	} {
+		c := newCluster(t, 2)
+		c.server(1).die()
+		if back(c, c.server(1)); c.Registry.absences.recorded(1) {
+			t.Errorf("%s: it is still absent", name)
+		}
+	}
+}

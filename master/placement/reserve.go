@@ -1,0 +1,44 @@
+package placement
+
+// reportLag is how long a copy may take to show in its target's free space.
+const reportLag = 2 * second
+
+// repairReserve keeps repair from using the last free space of the cluster. It is one sum for all servers: a limit for
+// each would send copies to worse places when the best have reached it.
+type repairReserve struct {
+	free, keep uint64
+	ordered    [2]uint64 // bytes of repairs since the time turned, and in the reportLag before
+	turned     int64
+	withheld   bool // a repair waits for a sweep
+	waived     bool // a writer waits for the chunk that is being considered
+}
+
+// KeepFree has repair leave so many of the free bytes of the cluster unused; 0: it may use all.
+func (b Background) KeepFree(now int64, keep, free uint64) {
+	r := &b.p.flow.reserve
+	if r.keep, r.free = keep, free; now-r.turned >= reportLag {
+		r.ordered, r.turned = [2]uint64{0, r.ordered[0]}, now
+	}
+	if r.withheld && (keep == 0 || r.leaves(keep+keep/16)) { // not a sweep for each file that is removed
+		r.withheld = false
+		b.p.startSweep()
+	}
+}
+
+// Withheld reports whether KeepFree keeps a chunk from its repair.
+func (b Background) Withheld() bool { return b.p.flow.reserve.withheld }
+
+func (r *repairReserve) leaves(bytes uint64) bool { return r.free > bytes+r.ordered[0]+r.ordered[1] }
+
+// spend notes the bytes of an order.
+func (r *repairReserve) spend(reason Reason, bytes uint64) {
+	if reason == ForRepair {
+		r.ordered[0] += bytes
+	}
+}
+
+// allows reports whether a repair may take more space. A critical chunk has lost several copies or parts and can lose no
+// more: it may use half of the reserve.
+func (r *repairReserve) allows(critical bool) bool {
+	return r.keep == 0 || r.waived || r.leaves(r.keep) || critical && r.leaves(r.keep/2)
+}
