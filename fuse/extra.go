@@ -27,6 +27,28 @@ func shownTo(h *gofuse.InHeader, a *inode.Attr) *inode.Attr {
 	return &own
 }
 
+// keepHiddenOwners takes out of a chown(2) what only repeats the owners that shownTo has shown, as cp -p and editors do.
+// The kernel allows that as no change, and it would give the inode to the caller.
+func (f *fileSystem) keepHiddenOwners(ctx *transport.Request, ino inode.Ino, in *gofuse.SetAttrIn) error {
+	var shown uint32
+	if in.Owner.Uid == in.Caller.Uid {
+		shown |= gofuse.FATTR_UID
+	}
+	if in.Owner.Gid == in.Caller.Gid {
+		shown |= gofuse.FATTR_GID
+	}
+	if in.Valid&shown == 0 || in.Caller.Uid == 0 {
+		return nil
+	}
+	return f.use(ctx, in.NodeId, func() error {
+		n, err := f.client.GetAttr(ctx, ino)
+		if err == nil && n.Attr.Extra&inode.NoOwner != 0 && n.Attr.Uid != in.Caller.Uid {
+			in.Valid = in.Valid&^shown | gofuse.FATTR_KILL_SUIDGID
+		}
+		return err
+	})
+}
+
 // Requests of ioctl_fs(2) about flags, and those flags that there are here.
 const (
 	getFlags    = unix.FS_IOC_GETFLAGS

@@ -94,6 +94,9 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
+	if err := f.keepHiddenOwners(ctx, ino, in); err != nil {
+		return abi.StatusOfInode(err)
+	}
 	set := setAttr(in)
 	if err := f.refuseRollback(ctx, in, &set); err != nil {
 		return abi.StatusOfInode(err)

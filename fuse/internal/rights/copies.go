@@ -17,9 +17,12 @@ import (
 )
 
 // Copy is what the kernel's checks go by, besides the access list, which it does not discard.
-type Copy struct{ Mode, Uid, Gid uint32 }
+type Copy struct {
+	Mode, Uid, Gid uint32
+	NoOwner        bool // it may have any user but root as the owner
+}
 
-func copyOf(a *inode.Attr) Copy { return Copy{a.Mode, a.Uid, a.Gid} }
+func copyOf(a *inode.Attr) Copy { return Copy{a.Mode, a.Uid, a.Gid, a.Extra&inode.NoOwner != 0} }
 
 // Copies knows which Copy the kernel may have of each inode. The zero value is empty.
 type Copies struct {

@@ -84,6 +84,9 @@ func (v *view) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
 		if v.unknown, v.further = v.unknown || more, v.further || v.nth+1 < len(copies); len(copies) > 0 {
 			c := copies[min(v.nth, len(copies)-1)]
 			a.Mode, a.Uid, a.Gid = c.Mode, c.Uid, c.Gid
+			if c.NoOwner && v.who.Uid != 0 {
+				a.Uid, a.Gid = v.who.Uid, v.who.Gid
+			}
 		}
 	}
 	if !access.ListCounts(&a) {
