@@ -324,11 +324,17 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		if c.s.access().Hidden(moved) {
 			return nil, status.NotFound
 		}
+		if m.Flags&state.RenameKeepMode != 0 {
+			return nil, status.Invalid
+		}
 		err := l.admitWhiteout(c, m)
 		if err != nil {
 			return nil, err
 		}
 		if e, restores := l.st.Trash().Entry(moved); restores {
+			if replaced() != 0 && l.mastersHave(wire.Release6) {
+				op.Flags |= state.RenameKeepMode
+			}
 			err = l.trash.AdmitMove(c, l.caller(c.q, nil), &out, &e, m.NewParent)
 		} else {
 			err = l.quota.ReserveRename(c, m)

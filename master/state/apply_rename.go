@@ -17,7 +17,7 @@ type renaming struct {
 // find looks up all parties and says what is wrong.
 func (o *Rename) find(s *State) (p renaming, code status.Code) {
 	exchange := o.Flags&RenameExchange != 0
-	if o.Flags&^(RenameNoReplace|RenameExchange) != 0 || exchange && o.Flags&RenameNoReplace != 0 {
+	if o.Flags&^(RenameNoReplace|RenameExchange|RenameKeepMode) != 0 || exchange && o.Flags&RenameNoReplace != 0 {
 		return p, status.Invalid
 	}
 	if p.from, p.fromDir, code = s.findName(o.Parent, o.Name); code != status.OK {
@@ -107,6 +107,9 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 		s.changed(p.gone, now)
 		r.Last = s.attr(p.gone)
 	} else {
+		if restores && o.Flags&RenameKeepMode != 0 && p.gone != 0 && !p.goneIsDir && t.at(t.entryOf(p.moved)).target == p.gone {
+			defer s.keepMode(p.gone, s.inodes.at(p.gone).perm(), r)
+		}
 		if p.to != 0 {
 			lose(s, p.to, o.Hold, now, r)
 		}
@@ -131,6 +134,13 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 	if p.toDir != p.fromDir {
 		s.modified(p.toDir, now)
 	}
+}
+
+// keepMode undoes what Trash.adopt has taken from a file that has only passed through the trash.
+func (s *State) keepMode(file, perm uint32, r *Result) {
+	s.inodes.mut(file).setPerm(perm)
+	s.chmodACL(file)
+	r.Last.Mode = perm
 }
 
 // shiftLinks moves the link that a directory's ".." is from one parent to another.

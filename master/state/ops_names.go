@@ -21,6 +21,10 @@ const (
 	RenameNoReplace = 1
 	RenameExchange  = 2
 	RenameWhiteout  = 4 // refused: Invalid; see Whiteout
+
+	// RenameKeepMode is the master's own, and needs the feature Release6: a file keeps its mode if one of its links in
+	// the trash replaces its last name.
+	RenameKeepMode = 1 << 7
 )
 
 // Make creates an inode of any kind under Name. An empty Name makes a file
