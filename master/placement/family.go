@@ -219,6 +219,19 @@ func (fs *Families) homes(id chunk.ID, own *slot) (list []*server) {
 	return list
 }
 
+// weighExcess adds to the weight of each copy of a chunk for the members of its family that its server lacks. One member
+// outweighs any fullness: to delete a copy beside them frees little.
+func (fs *Families) weighExcess(id chunk.ID, copies []copyRef, weights []uint64) {
+	p := fs.p
+	fs.each(id, func(_ member, _ uint32, s *slot) {
+		for i, c := range copies {
+			if k := p.seatOf(s, c.server()); k < 0 || !p.counts(s, *p.table.copyAt(s, k)) {
+				weights[i] += 1 << 32
+			}
+		}
+	})
+}
+
 // bases lists the members of a chunk's family of which a server has a valid copy that cannot change at its version.
 func (fs *Families) bases(id chunk.ID, server int) (list []Copy) {
 	p := fs.p

@@ -205,3 +205,16 @@ func TestBalanceMovesLargeFamilies(t *testing.T) {
 		t.Errorf("%d families are in %d places", families, len(places))
 	}
 }
+
+func TestExcessCopiesLeaveAFamilyTogether(t *testing.T) {
+	for spare := range chunk.Server(3) {
+		c := newRepairCase(3, 4, chunk.Size)
+		c.add(1, 2, 1+(spare+1)%3, 1+(spare+2)%3)
+		c.add(99, 2, 1, 2, 3)
+		FamiliesOf(c.Placement).Learn(second, 1, versionsFrom(1))
+		orders := append(c.start(), c.Next(2*second)...)
+		if len(orders) == 0 || slices.ContainsFunc(orders, func(o Order) bool { return o.Kind != Delete || o.Server != 1+spare }) {
+			t.Errorf("of %d orders not all delete on server %v", len(orders), 1+spare)
+		}
+	}
+}

@@ -158,13 +158,14 @@ func (pol *policy) localMove(held []site, goal int) (which int, to *spot, least 
 }
 
 // doomExcess has the valid copies deleted that are too many. Those stay that have the best rank together; among equals
-// those on the fullest servers go.
+// those go that lie beside the fewest of the chunk's family, and then those on the fullest servers.
 func (p *Placement) doomExcess(ref uint32, v *survey) {
 	s := p.table.at(ref)
 	var fullness [maxCopies]uint64
 	for k, c := range v.valid {
 		fullness[k] = p.fullness(c)
 	}
+	p.flow.families.weighExcess(p.table.id(ref), v.valid, fullness[:])
 	_, excess := p.layout.policyIn(s).best(v.held, int(s.goal()), fullness[:])
 	for k, c := range v.valid {
 		if excess>>k&1 != 0 {
