@@ -134,7 +134,7 @@ var rooms = map[string][]string{
 	"master/internal/chunks": {
 		"chunk", "inode", "status", "wire", "internal/class", "master/state", "master/placement", "master/reconcile",
 		"master/internal/pipeline", "master/internal/wait", "master/internal/inventory", "master/internal/suspects",
-		"internal/topology", "internal/units", "master/offheap",
+		"internal/topology", "internal/units", "master/offheap", "internal/readplan",
 	},
 	"master/internal/confine": {
 		"inode", "status", "wire", "internal/access", "internal/permit", "master/state", "master/caps", "master/locks",

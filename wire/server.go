@@ -392,6 +392,7 @@ type Digest struct {
 	Chunk chunk.ID
 
 	Tolerant bool // damage is no error: see DigestReply.Damaged. With the feature Healing.
+	Map      bool // the reply is a MapReply, and the copy is neither read nor closed. With the feature Release6.
 }
 
 func (*Digest) Kind() Kind { return KindDigest }
@@ -400,6 +401,9 @@ func (m *Digest) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Chunk)
 	if has(c, Healing) {
 		c.Bool(&m.Tolerant)
+	}
+	if has(c, Release6) {
+		c.Bool(&m.Map)
 	}
 }
 

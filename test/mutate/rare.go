@@ -25,7 +25,7 @@ var rareMutations = []aimed{
 		"master/internal/chunks/registry.go", "case q.conn.Err() != nil:", "case false:"},
 		named(chunksPackage, "TestChunkserverDiesWhileItsRegistrationWaits")},
 	{mutation{"rare-leased-in-backup", "the successor of a chunk that is leased in a backup is not searched for",
-		"master/internal/chunks/recovery.go", "r.oldLeases++", ""}, named(chunksPackage, "TestRestoreOfABackupDuringAWrite")},
+		"master/internal/chunks/recovery.go", "r.old.recovering(id)", ""}, named(chunksPackage, "TestRestoreOfABackupDuringAWrite")},
 	{mutation{"rare-damaged-left-behind", "a write makes a damaged copy stale that has the only good bytes of a block",
 		"master/internal/chunks/replicator.go", "r.host.Now(), r.unreplaced(id)", "r.host.Now(), false"},
 		named(chunksPackage, "TestWriteWaitsForReplacementOfDamagedCopy")},

@@ -223,6 +223,9 @@ func trim(h Host, m *wire.Trim) error {
 func digest(h Host, m *wire.Digest) (wire.Message, error) {
 	id := m.Chunk
 	defer pin(h, id)()
+	if m.Map {
+		return mapOf(h, id)
+	}
 	d, info, err := closeLease(h, id)
 	if err != nil {
 		return nil, err
@@ -243,6 +246,22 @@ func digest(h Host, m *wire.Digest) (wire.Message, error) {
 		reply.Runs, reply.Pages = SumOfRuns(filled), wire.PagesOf(filled)
 	}
 	return reply, nil
+}
+
+// mapOf lists where a replica has data.
+func mapOf(h Host, id chunk.ID) (wire.Message, error) {
+	coder, ok := h.(RecodeHost)
+	if !ok {
+		return nil, status.Unsupported
+	}
+	filled, err := coder.Map(id)
+	if err != nil {
+		return nil, err
+	}
+	if len(filled) > chunk.Size/wire.PageSize {
+		return nil, status.Errorf(status.TooBig, "chunk %v has more runs of data than pages", id)
+	}
+	return &wire.MapReply{Ranges: filled}, nil
 }
 
 // closeLease refuses further writes at the replica's version, and makes it durable together with the chunks in more.

@@ -29,6 +29,7 @@ type Adopter struct {
 
 	search   *search   // nil: none is under way
 	searched occasion  // of the last one
+	complete occasion  // of the last one that has seen all origins
 	failures int       // of the searches on that occasion
 	retry    time.Time // when it is repeated all the same; zero: it has not failed
 	adopted  uint64
@@ -44,6 +45,7 @@ type search struct {
 	lostAt  uint64 // as at and walked, for the lost stripes
 	lostEnd bool
 	failed  bool
+	partial bool // a question about origins was not answered
 	ready   []*successor
 	written map[position]*successor
 	running int // adoptions and questions
@@ -62,7 +64,7 @@ func newAdopter(r *recoder, recovery *Recovery) *Adopter {
 	a := &Adopter{
 		term: r.term, servers: r.orders.servers, orders: r.orders, replicas: r.replicas, recovery: recovery, recoder: r,
 	}
-	r.replicas.searching = a.Searching
+	r.replicas.searching, recovery.old.ruledOut = a.Searching, a.ruledOut
 	return a
 }
 
@@ -80,11 +82,11 @@ type occasion struct {
 	reports uint64 // that chunkservers have completed, plus 1
 	present bool   // no chunkserver is away
 	disks   int    // that are away
-	leases  uint64 // see Recovery.oldLeases
+	leases  uint64 // see oldLeases.occasions
 }
 
 func (a *Adopter) occasion() occasion {
-	return occasion{a.servers.reports + 1, !a.servers.Missing(), a.recovery.disks.Away(), a.recovery.oldLeases}
+	return occasion{a.servers.reports + 1, !a.servers.Missing(), a.recovery.disks.Away(), a.recovery.old.occasions}
 }
 
 func (a *Adopter) worthwhile() bool { return a.wantsSuccessors() || a.wantsOldCopies() }
@@ -95,16 +97,20 @@ func (a *Adopter) wantsSuccessors() bool {
 	}
 	plan := a.replicas.plan
 	counts := plan.Stats()
-	return counts.Riddles > 0 && counts.Missing+plan.Stripes().Stats().Lost > 0
+	return counts.Riddles > 0 && (counts.Missing+plan.Stripes().Stats().Lost > 0 || a.leaseAwaitsSearch())
+}
+
+// censusDone reports whether placement knows the copies of all connected chunkservers.
+func (a *Adopter) censusDone() bool {
+	reporting := func(s *server) bool { return s.connected() && !s.reported }
+	return !a.replicas.counting && a.replicas.warm && a.servers.count(reporting) == 0
 }
 
 // tick begins a search when what seems missing is. In the grace time a mount may yet come back to its leases.
 func (a *Adopter) tick() {
 	a.adoptVersions()
 	a.keepOldCopies()
-	reporting := func(s *server) bool { return s.connected() && !s.reported }
-	if a.search != nil || !a.worthwhile() || a.replicas.counting || !a.replicas.warm || a.host.InGrace() ||
-		a.servers.count(reporting) > 0 {
+	if a.search != nil || !a.worthwhile() || !a.censusDone() || a.host.InGrace() {
 		return
 	}
 	if now := a.occasion(); now != a.searched {
@@ -114,6 +120,11 @@ func (a *Adopter) tick() {
 	}
 	a.search, a.retry = &search{written: map[position]*successor{}, present: a.searched.present}, time.Time{}
 	a.search.walked, a.search.lostEnd = !a.wantsSuccessors(), !a.wantsOldCopies()
+	if old := &a.recovery.old; a.search.walked {
+		old.replaced, a.complete = nil, occasion{}
+	} else if old.replaced == nil {
+		old.replaced = map[chunk.ID]bool{}
+	}
 	a.step()
 }
 
@@ -191,7 +202,11 @@ func (a *Adopter) ask() {
 	found := map[chunk.ID]*successor{}
 	group := a.round(&failed, func() {
 		for _, id := range slices.Sorted(maps.Keys(found)) {
+			a.noteLeased(found[id])
 			a.consider(found[id])
+		}
+		if s.partial = s.partial || failed != nil; s.walked && !s.partial {
+			a.complete = a.searched
 		}
 	})
 	sent := group.Add()

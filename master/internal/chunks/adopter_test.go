@@ -169,8 +169,10 @@ func TestRestoreOfABackupDuringAWrite(t *testing.T) {
 				c.pass(time.Hour)
 				c.restore(backup)
 				c.pass(time.Minute)
-				_, err := c.unknown(wire.UnknownArgs{Remove: true})
-				wantCode(t, "while the lease is open", err, status.Busy)
+				for _, force := range []bool{false, true} {
+					_, err := c.unknown(wire.UnknownArgs{Remove: true, Force: force})
+					wantCode(t, "while the lease is open", err, status.Busy)
+				}
 				if c.host.closed = true; failing {
 					c.hold(wire.KindClone)
 				}
@@ -273,7 +275,7 @@ func TestRestoreAfterOverlaysWereCloned(t *testing.T) {
 	}
 }
 
-// A chunk gets its new number though one of its copies cannot be cloned, and is written in place if none can.
+// A chunk gets its new number though one of its copies cannot be cloned, and is not leased if none can.
 func TestRenumberingWithCopiesThatFail(t *testing.T) {
 	for failing, renumbered := range map[int]bool{1: true, 3: false} {
 		c := originCluster(t, 3, "3", "3")
@@ -283,8 +285,9 @@ func TestRenumberingWithCopiesThatFail(t *testing.T) {
 		for _, r := range was.Replicas[:failing] {
 			delete(c.server(r.Server).copies, was.Chunk)
 		}
-		loc := c.lease(newMount, ino)
-		if (loc.Chunk != was.Chunk) != renumbered || renumbered && len(loc.Replicas) != 2 {
+		if !renumbered {
+			wantCode(t, "a lease under the old number", c.prepare(ino).err, status.NoServers)
+		} else if loc := c.lease(newMount, ino); loc.Chunk == was.Chunk || len(loc.Replicas) != 2 {
 			t.Errorf("%d fail: %v became %+v", failing, was.Chunk, loc)
 		}
 	}

@@ -313,6 +313,7 @@ type fakeCopy struct {
 	version  chunk.Version
 	writes   uint64 // stands for the bytes, too
 	size     uint32 // for wire.Measure and wire.TrimMany
+	filled   []wire.Range
 	note     wire.Note
 	origin   string
 	disk     uint64 // 0: it is not reported
@@ -455,6 +456,10 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		})
 	case *wire.Digest:
 		return s.with(m.Chunk, func(k *fakeCopy) error {
+			if m.Map {
+				reply.(*wire.MapReply).Ranges = k.filled
+				return nil
+			}
 			*reply.(*wire.DigestReply) = wire.DigestReply{
 				Version: k.version, Length: 5, Writes: k.writes, Blocks: []uint32{uint32(k.writes)},
 				Damaged: k.bad != 0, Doubted: k.doubted,

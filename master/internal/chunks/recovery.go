@@ -1,7 +1,6 @@
 package chunks
 
 import (
-	"math"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -27,9 +26,7 @@ type Recovery struct {
 
 	table *reconcile.Table
 
-	// oldLeases counts the recoveries of leased chunks from before the last Leap. The Adopter leaves a chunk alone while
-	// a mount may write it, and so must search again before the lease ends.
-	oldLeases uint64
+	old oldLeases
 }
 
 func newRecovery(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, v *versions) *Recovery {
@@ -53,8 +50,8 @@ func (r *Recovery) start(id chunk.ID) *reconcile.Lost {
 		info, _ := r.host.State().Chunk(id)
 		if info.Lease == 0 {
 			info.Ino = 0 // it had no writer
-		} else if state.TermsOf(r.host.State()).BeforeLeap(id) {
-			r.oldLeases++
+		} else if terms := state.TermsOf(r.host.State()); terms.KeepsUnknown() && terms.BeforeLeap(id) {
+			r.old.recovering(id)
 		}
 		r.replicas.tokens.endLease(id, true)
 		lost = r.table.Add(id, info.Ino, r.nanos())
@@ -201,8 +198,10 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 		r.orders.raise(lost.ID, step.Servers, step.Version, step.Version, step.Next, func(answers acks) {
 			if good := reconcile.Good(answers); len(good) > 0 {
 				r.markDamaged(lost)
-				r.endLease(lost, step.Next, good)
-				r.logPages(lost, good[0])
+				r.countPages(lost, good[0], func(pages uint32) {
+					r.endLease(lost, step.Next, good)
+					r.logPages(lost.ID, pages)
+				})
 			} else {
 				lost.PutOff(r.nanos())
 			}
@@ -216,21 +215,6 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 	case reconcile.Abandon:
 		r.abandon(lost, f)
 	}
-}
-
-// logPages follows endLease, by which a chunk counts as full. If it has holes, it gets the count of one of its copies.
-func (r *Recovery) logPages(lost *reconcile.Lost, of chunk.Server) {
-	c, _ := r.host.State().Chunk(lost.ID)
-	i := slices.IndexFunc(lost.Digests, func(a reconcile.Answer[wire.DigestReply]) bool { return a.Server == of })
-	if i < 0 || c.Lease == 0 || c.Coded || !r.host.MastersHave(wire.Release5) {
-		return
-	}
-	pages, begins := lost.Digests[i].Reply.Pages, uint64(c.Index)*chunk.Size
-	if pages == 0 || begins+uint64(pages)*wire.PageSize >= min(r.attr(c.Ino).Size, begins+chunk.Size) {
-		return
-	}
-	file := state.CommitFile{Ino: c.Ino, Mtime: math.MinInt64, Ended: []state.LeaseEnd{{Index: c.Index, Version: chunk.Version(pages)}}}
-	r.host.Log(&state.SharedCommit{Commit: state.Commit{Files: []state.CommitFile{file}}}, nil) // which keeps size and mtime
 }
 
 // markDamaged has the copies healed that could not be compared. That makes them equal.
@@ -277,7 +261,7 @@ func (r *Recovery) unwritten(lost *reconcile.Lost) bool {
 func (r *Recovery) mayBeReplaced(id chunk.ID) bool {
 	terms := state.TermsOf(r.host.State())
 	t, coded := r.stripes().Of(id)
-	return terms.KeepsUnknown() && terms.BeforeLeap(id) && (!coded || !r.replicas.decodable(&t))
+	return terms.KeepsUnknown() && terms.BeforeLeap(id) && (coded && !r.replicas.decodable(&t) || !coded && !r.old.ruledOut(id))
 }
 
 // logNote logs what a note says, with an operation that every version knows. The capabilities on the file are revoked,

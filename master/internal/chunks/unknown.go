@@ -61,6 +61,9 @@ func (u *Unknown) refusal(args *wire.UnknownArgs) error {
 	case !args.Remove:
 	case u.Searching() || u.search != nil:
 		return status.Errorf(status.Again, "the master still searches them for the chunks that files lack")
+	case u.leasedWithoutCopy(): // also with Force: these files are in no list that the operator could have read
+		return status.Errorf(status.Busy, "files that were being written during the backup may need them; wait until "+
+			"the sessions of the mounts that have not come back are closed, and bring back or forget absent chunkservers")
 	case args.Force:
 	case !u.census.allPresent():
 		return status.Errorf(status.Busy, "chunkservers or disks are away, and what they have would be deleted uncounted; "+
@@ -68,9 +71,6 @@ func (u *Unknown) refusal(args *wire.UnknownArgs) error {
 	case u.census.Counts().Missing > 0:
 		return status.Errorf(status.Busy, "files lack chunks ('varve missing'), and the unknown ones may have their bytes; "+
 			"remove or repair those files first, or say --force")
-	case u.leasedWithoutCopy():
-		return status.Errorf(status.Busy, "files that were being written during the backup may need them; "+
-			"wait until the sessions of the mounts that have not come back are closed, or say --force")
 	}
 	return nil
 }
