@@ -48,7 +48,8 @@ func (c *Client) AskRequiring(
 func questionOf(what string, args []byte) (wire.Message, error) {
 	switch what {
 	case wire.AskTrashRestore, wire.AskTrashRestoreSome, wire.AskTrashPurge, wire.AskTrashPurgeSome,
-		wire.AskCopyTree, wire.AskDropCopy, wire.AskShare, wire.AskEditClass, wire.AskRepair:
+		wire.AskCopyTree, wire.AskDropCopy, wire.AskShare, wire.AskEditClass, wire.AskRepair,
+		wire.AskSet, wire.AskSetGoal, wire.AskSetFlags, wire.AskSetClass, wire.AskSetArchive:
 		m := &onceQuestion{what: what}
 		if err := json.Unmarshal(args, &m.args); err != nil || m.args == nil {
 			return nil, status.Errorf(status.BadMessage, "the arguments of %q are not a JSON object", what)

@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"sync"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -112,7 +114,7 @@ func (tc trashOrder) check(t *testing.T) (decided bool) {
 		t.Logf("the order has taken several parts: %+v", replies)
 		return false
 	}
-	if r := replies[2]; r.Done != 1 || len(r.Items) > 0 && r.Items[0].Error != "" {
+	if r := replies[2]; r.Done != 1 || !reflect.DeepEqual(r, replies[0]) || len(r.Items) > 0 && r.Items[0].Error != "" {
 		t.Errorf("the answers are %+v", replies)
 	}
 	var list wire.TrashListReply
@@ -145,13 +147,16 @@ func TestCloneOrdersAreExecutedOnce(t *testing.T) {
 	for i, name := range []string{".", "new"} {
 		args := wire.CopyArgs{Asker: user, Source: uint64(src), Parent: uint64(dst), Name: name, Time: int64(1 + i)}
 		replies := repeat[wire.CopyReply](o, wire.AskCopyTree, args, nil)
-		if replies[0] != replies[1] || replies[1].LeftOut != 1 || replies[2].Ino != replies[0].Ino {
+		if replies[0] != replies[1] || replies[1].LeftOut != 1 || replies[2] != replies[0] {
 			t.Errorf("the answers for %q are %+v", name, replies)
 		}
 	}
-	repeat[wire.DropReply](o, wire.AskDropCopy, wire.DropArgs{Parent: uint64(dst), Name: "new"}, func() {
+	dropped := repeat[wire.DropReply](o, wire.AskDropCopy, wire.DropArgs{Parent: uint64(dst), Name: "new"}, func() {
 		o.make(dst, "new", inode.Dir, 0o755)
 	})
+	if dropped[0].Removed != 2 || dropped[2] != dropped[0] {
+		t.Errorf("the answers of rmclone are %+v", dropped)
+	}
 	if _, err := o.Lookup(bg, dst, "new"); err != nil {
 		t.Errorf("the later directory of that name: %v", err)
 	}
@@ -170,13 +175,58 @@ func TestClassOrdersAreExecutedOnce(t *testing.T) {
 	}
 }
 
-// The master forgets the ID of an order that takes long on a busy mount.
-func TestOrderWithForgottenIDIsExecuted(t *testing.T) {
+// A long order on a busy mount is older than all replies that the master keeps.
+func TestOrderBehindManyChangesIsExecutedOnce(t *testing.T) {
 	o := newOrders(t)
 	for i := range 3 {
 		o.make(inode.Root, fmt.Sprint(i), inode.Dir, 0o755)
 		noError(t, o.early.drain(bg))
 	}
+	o.ses.Number(&wire.SetAttr{})
+	o.make(inode.Root, "last", inode.Dir, 0o755)
+	noError(t, o.early.drain(bg))
 	args := fmt.Appendf(nil, `{"action":%q,"name":"2","to":"a","once":{"Seq":1}}`, wire.ClassCopy)
-	noError(t, o.ses.Do(bg, &wire.Admin{What: wire.AskEditClass, Args: args}, &wire.AdminReply{}, nil))
+	for range 2 {
+		noError(t, o.ses.Do(bg, &wire.Admin{What: wire.AskEditClass, Args: args}, &wire.AdminReply{}, nil))
+	}
+}
+
+func TestRepeatedChangeOfATreeKeepsItsCounts(t *testing.T) {
+	o := newOrders(t)
+	dir := o.make(inode.Root, "dir", inode.Dir, 0o755)
+	o.make(dir, "file", inode.File, 0o644)
+	for _, r := range repeat[wire.GoalReply](o, wire.AskSetGoal, wire.GoalArgs{Ino: uint64(dir), Goal: 5, Recursive: true}, nil) {
+		if r.Changed != 2 || r.Unchanged != 0 {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
+// After a reconnect the same leader gets an order that it is still working on.
+func TestResentOrderJoinsTheRunningOne(t *testing.T) {
+	o := newOrders(t)
+	const depth = 30
+	src := o.make(inode.Root, "src", inode.Dir, 0o755)
+	for i, dir := 1, src; i < depth; i++ {
+		dir = o.make(dir, "sub", inode.Dir, 0o755)
+	}
+	args, err := json.Marshal(wire.CopyArgs{Source: uint64(src), Parent: uint64(inode.Root), Name: "clone", Time: 1})
+	noError(t, err)
+	_, err = o.Ask(bg, inode.Root, wire.AskCopyTree, args)
+	noError(t, err)
+	req, err := questionOf(wire.AskDropCopy, fmt.Appendf(nil, `{"parent":%d,"name":"clone"}`, inode.Root))
+	noError(t, err)
+	o.ses.Number(req)
+	var both sync.WaitGroup
+	for range 2 {
+		both.Go(func() {
+			var answer wire.AdminReply
+			var r wire.DropReply
+			err := o.ses.Do(bg, req.(*onceQuestion).admin(), &answer, nil)
+			if err != nil || json.Unmarshal(answer.JSON, &r) != nil || r.Removed != depth {
+				t.Errorf("%+v, %v", r, err)
+			}
+		})
+	}
+	both.Wait()
 }

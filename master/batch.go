@@ -73,8 +73,8 @@ func (l *loop) append(c *change, op state.Op) {
 	e := state.Entry{Time: l.steps.ForEntries(l.wall()), Op: op}
 	if c.s != nil {
 		e.Session, e.Seq, e.Done = c.s.id, c.once.Seq, c.once.Done
-	} else if r := c.request; state.CanRemember(l.st, r.Session, r.Seq, r.Done) {
-		e.Session, e.Seq, e.Done = r.Session, r.Seq, r.Done
+	} else {
+		c.request.Mark(l.st, &e)
 	}
 	l.mirrorGate.logging(c, op)
 	if full := l.batches.add(c, e, l.helm.Life()); full {

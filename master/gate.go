@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/link"
-	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/status"
@@ -162,6 +161,7 @@ func (q *request) enter(l *loop) {
 // proceed serves an admitted request, or lets it wait for the mounts that have not returned.
 func (q *request) proceed(l *loop) {
 	switch {
+	case !l.beginCommand(q):
 	case l.inGrace() && q.allowed&inGrace == 0 && (q.row.also != nil || !l.repeats(q)):
 		l.waits.Until(graceFor(q), q.again)
 	case len(l.grace.missing) > 0 && q.allowed&inGrace == 0 && isQuestion(q):
@@ -169,15 +169,6 @@ func (q *request) proceed(l *loop) {
 	default:
 		q.again()
 	}
-}
-
-// once returns the request ID that a mount has put into a question.
-func (q *request) once() pipeline.Request {
-	once := peekArgs[wire.OnceArgs](q.m.(*wire.Admin)).Once
-	if q.s == nil || once.Seq == 0 {
-		return pipeline.Request{}
-	}
-	return pipeline.Request{Session: q.s.id, Seq: once.Seq, Done: once.Done}
 }
 
 // credentialed reports whether the request came on a connection that has proved a credential, not the cluster key.

@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/inspect"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -56,6 +57,9 @@ type treeWalk struct {
 	found []inode.Ino                       // to be changed by the next entry
 	span  uint64                            // chunks that those have at most
 	ended func()                            // answers in place of reply; may be nil
+
+	// What earlier leaders have changed for the request. The walk meets it again, as unchanged.
+	earlierInodes, earlierChunks uint64
 }
 
 // newWalk makes a walk for the caller that args name.
@@ -259,6 +263,10 @@ func (w *treeWalk) begin(args *wire.GoalArgs) {
 	if args.Part {
 		w.until = w.l.now.Add(treePart)
 	}
+	if last, ok := w.q.once().Resume(w.l.st); ok {
+		w.earlierInodes = last.Counted
+		w.earlierChunks, _ = pipeline.Progress[uint64](&last) // they are only counted
+	}
 	w.dirs = args.From
 	if len(w.dirs) == 0 {
 		a, ok := w.l.st.Attr(inode.Ino(args.Ino))
@@ -310,6 +318,12 @@ func (w *treeWalk) answer() {
 		return
 	}
 	w.reply.Rest = w.dirs
+	w.reply.Changed += w.earlierInodes
+	w.reply.Unchanged -= min(w.earlierInodes, w.reply.Unchanged)
+	if n := min(w.earlierChunks, w.reply.Chunks[wire.ChunksUnchanged]); n > 0 {
+		w.reply.Chunks[wire.ChunksChanged] += n
+		w.reply.Chunks[wire.ChunksUnchanged] -= n
+	}
 	w.l.answer(w.q, &w.reply, nil)
 }
 
@@ -350,7 +364,7 @@ func (w *treeWalk) read(limit int) (n int) {
 
 // next lets others have their turn first.
 func (w *treeWalk) next() {
-	if !w.until.IsZero() && w.l.now.After(w.until) && len(w.dirs) <= treeRest {
+	if !w.until.IsZero() && w.l.now.After(w.until) && len(w.dirs) <= treeRest && w.reply.Unchanged >= w.earlierInodes {
 		w.answer()
 		return
 	}
@@ -398,6 +412,7 @@ func (w *treeWalk) change() {
 				return nil, nil
 			}
 			op := w.set(found)
+			c.Remember(pipeline.With(w.q.once().At(state.StageRunning), new(w.earlierChunks+w.reply.Chunks[wire.ChunksChanged])))
 			return op, w.l.quota.ReserveGoal(c, op)
 		},
 		done: func(res state.Result) {

@@ -45,6 +45,8 @@ type request struct {
 	again func()
 	// local gets the answer or the error of a question that this process puts; r and conn are nil then.
 	local func(wire.Message, error)
+	// command is nil unless it is a question that must run once.
+	command *command
 	// packed: who asks takes a compressed answer.
 	packed bool
 }
@@ -57,6 +59,7 @@ func (l *loop) reply(q *request, m wire.Message) {
 	q.over = true
 	q.turn.End()
 	l.send(outcome{q: q, m: m})
+	l.endCommand(q, m, nil)
 }
 
 // refuse answers with an error and counts.
@@ -67,6 +70,7 @@ func (l *loop) refuse(q *request, err error) {
 	q.over, err = true, q.s.access().Censor(err)
 	q.turn.End()
 	l.send(outcome{q: q, err: err})
+	l.endCommand(q, nil, err)
 }
 
 // respond is refuse if err is not nil, and else reply.

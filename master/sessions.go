@@ -75,6 +75,7 @@ type session struct {
 	ops      uint64
 	activity *activity.Sample    // what it said last of its programs; nil: nothing
 	pending  map[uint64]*change  // changing requests under way, by Seq
+	commands map[uint64]*command // likewise
 	try      uint64              // of the last SessionOpen
 	process  uint64              // counts the successors that have come
 	codes    map[uint64][]uint32 // of Commits that were refused in part, by Seq; until the mount has them
@@ -100,7 +101,7 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 	s := &session{
 		id: info.ID, host: info.Host, mount: info.Mount, path: info.Path, readOnly: info.ReadOnly,
 		seen: l.now, root: state.RootOf(l.st, info.ID),
-		pending: map[uint64]*change{},
+		pending: map[uint64]*change{}, commands: map[uint64]*command{},
 	}
 	s.summary.narrowed, s.summary.looked = l.now, l.now
 	s.inherited = state.OutageOf(l.st, s.id)

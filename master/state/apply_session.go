@@ -26,6 +26,7 @@ func (o *SessionClose) apply(s *State, _ *Entry, r *Result) {
 	}
 	s.unreserve(s.sessions[i])
 	s.mounts.closed(o.ID)
+	s.commands.drop(o.ID, func(*Command) bool { return true })
 	s.sessions = slices.Delete(s.sessions, i, i+1)
 	for _, slot := range s.orphanSlots() {
 		s.unhold(slot, o.ID, r)

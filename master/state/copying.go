@@ -18,7 +18,8 @@ import (
 // there, so that each inode changes the tallies of one directory only.
 type copying struct {
 	op     *Snapshot
-	now    int64 // of the entry that began it
+	now    int64      // of the entry that began it
+	began  Checkpoint // of that entry
 	view   *View
 	from   shownSide // of view
 	only   []item    // the names of the source that are copied; nil: all
@@ -105,6 +106,8 @@ type Copying struct {
 	Gid    uint32
 	Failed status.Code // it is being removed
 
+	Began Checkpoint // of the entry that began it; zero: it had none
+
 	Landing   bool   // a merge in steps has begun to change its destination
 	LeftOut   uint64 // files, devices and contents of directories that the user may not read or make
 	GivesAway bool   // the user may give inodes to other users and groups, whatever their quotas say
@@ -118,7 +121,7 @@ func (s *State) Copying() (Copying, bool) {
 	}
 	k := Copying{
 		Parent: c.op.Parent, Name: c.op.Name, Source: c.op.Source, Time: c.op.Time, Uid: c.op.Uid, Gid: c.op.Gid, Whole: c.top != 0, Failed: c.failed,
-		Landing: c.merging.landing(),
+		Landing: c.merging.landing(), Began: c.began,
 		LeftOut: c.leftOut, GivesAway: c.all && (c.who == nil || c.who.Capable(access.CapChown)),
 	}
 	if k.Whole {
@@ -204,6 +207,9 @@ func (o *Snapshot) begin(s *State, who *access.Caller, only []item, e *Entry, r 
 		op: o, now: e.Time, view: s.Freeze(), source: source, parent: parent, all: o.Uid == 0,
 		links: map[uint32]uint32{}, kept: map[filePlace]filePlace{}, done: make([]uint64, s.inodes.n/64+1),
 		who: who, hidden: newOwners(), only: only,
+	}
+	if e.Checkpoint != nil {
+		c.began = *e.Checkpoint
 	}
 	c.from = o.shownSide(c.view.s)
 	if who != nil {
@@ -432,7 +438,7 @@ func (o *SnapshotEnd) apply(s *State, e *Entry, r *Result) {
 	}
 }
 
-// incompleteCopy is kept for a tool whose answer is lost with the leader, until incompleteKept others have followed.
+// incompleteCopy is kept for a command without checkpoints whose answer is lost, until incompleteKept others have followed.
 type incompleteCopy struct {
 	time    int64
 	leftOut uint64

@@ -13,7 +13,12 @@ type Entry struct {
 	Seq     uint64 // at-most-once number of the session's request, 0: none
 	Done    uint64 // the session has the replies of all Seq up to this one
 	Op      Op
+
+	Checkpoint *Checkpoint // of the tool's command that it belongs to, in place of Seq; nil: none
 }
+
+// hasCheckpoint is set in the stored code of an entry with a Checkpoint.
+const hasCheckpoint = 1 << 15
 
 // Op is one kind of change. All implementations are in this package, and have a row in ops.go.
 //
@@ -83,15 +88,20 @@ const (
 func (e *Entry) Fields(c *codec.Codec) {
 	var code OpCode
 	if !c.Decoding() {
-		code = e.Op.Code()
+		if code = e.Op.Code(); e.Checkpoint != nil {
+			code |= hasCheckpoint
+		}
 	}
 	c.U16((*uint16)(&code))
 	c.I64(&e.Time)
 	c.U64(&e.Session)
 	c.U64(&e.Seq)
 	c.U64(&e.Done)
+	if code&hasCheckpoint != 0 {
+		orNew(&e.Checkpoint).fields(c)
+	}
 	if c.Decoding() {
-		if e.Op = newOp(code); e.Op == nil {
+		if e.Op = newOp(code &^ hasCheckpoint); e.Op == nil {
 			c.Fail(fmt.Errorf("unknown op code %d", code))
 			return
 		}
@@ -139,6 +149,9 @@ func DecodeBatch(b []byte) ([]Entry, error) {
 
 // String is the changelog line: seconds, a bar and the op.
 func (e *Entry) String() string {
+	if e.Checkpoint != nil {
+		return fmt.Sprintf("%d|%s+%s", e.Time/1e9, e.Op, e.Checkpoint)
+	}
 	return fmt.Sprintf("%d|%s", e.Time/1e9, e.Op)
 }
 

@@ -78,6 +78,7 @@ func sectionsOf(s *State) (list []section) {
 	tables(ifUsed, s.mounts.tables()...)
 	add(ifUsed, sectionSummaries, listOf(&s.mounts.summaries, (*Summary).Fields, func(a, b Summary) bool { return a.Session < b.Session }))
 	add(byField, sectionSessions, sessionRecords(s))
+	add(ifUsed, "commands", listOf(&s.commands, commandFields, func(a, b *Command) bool { return a.Session <= b.Session }))
 	add(byField, sectionServers, listOf(&s.servers, (*ServerInfo).Fields, func(a, b ServerInfo) bool { return a.ID < b.ID }))
 	add(ifUsed, sectionTopology, listOf(&s.topology.records, (*TopologyRecord).Fields, TopologyRecord.precedes))
 	add(ifUsed, sectionVoters, listOf(&s.voters, (*Voter).Fields, nil))

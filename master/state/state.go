@@ -43,6 +43,7 @@ type State struct {
 	sessions    []*session   // by number
 	servers     []ServerInfo // by number
 	disks       []Disk       // by server and identity
+	commands    commandList
 	stamps      stampTable
 	drains      drainList
 	maintained  maintained
@@ -134,6 +135,9 @@ func (s *State) Apply(e *Entry) Result {
 	s.head.time = e.Time
 	if e.Seq == 0 {
 		e.Op.apply(s, e, r)
+		if k := e.Checkpoint; k != nil && s.session(k.Session) != nil {
+			s.commands.record(k, r)
+		}
 		return *r
 	}
 	ses := s.session(e.Session)
@@ -149,6 +153,9 @@ func (s *State) Apply(e *Entry) Result {
 	if e.Seq <= ses.floor {
 		r.Code = status.Stale
 		return *r
+	}
+	if len(s.commands) > 0 && e.Done > ses.floor {
+		s.commands.answered(e.Session, e.Done)
 	}
 	ses.forget(e.Done)
 	e.Op.apply(s, e, r)

@@ -23,6 +23,12 @@ type Selection struct {
 // Removal identifies the removal of a directory. The zero value is none.
 type Removal struct{ remover, since uint32 }
 
+// Number identifies a removal in a Checkpoint.
+func (of Removal) Number() uint64 { return uint64(of.remover)<<32 | uint64(of.since) }
+
+// RemovalOf is the inverse of Removal.Number.
+func RemovalOf(number uint64) Removal { return Removal{uint32(number >> 32), uint32(number)} }
+
 func (t Trash) removalOf(x uint32) Removal {
 	if t.at(x).role != RemovedDir {
 		return Removal{}
@@ -151,6 +157,7 @@ func (t Trash) restore(x, to uint32, name string, sel Selection, by restorer, r 
 		return t.restoreFile(x, to, name, r)
 	}
 	job := &t.s.trash.root.mut(1).restore
+	t.s.commands.keepFilled(job)
 	*job = restoreRec{Selection: sel, uid: by.uid}
 	if t.Separated() {
 		t.s.trash.tenancy.mut(1).restorer = by.view

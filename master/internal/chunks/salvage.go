@@ -61,15 +61,12 @@ func (j *salvageJob) begin(once pipeline.Request) {
 		work()
 		return
 	}
-	once.Log(j.host, &state.Nop{}, func(res state.Result, err error) {
-		switch {
-		case err != nil:
+	once.Log(j.host, &state.Nop{}, func(_ state.Result, err error) {
+		if err != nil {
 			j.fail(err)
-		case res.Repeat:
-			j.fail(errUncounted)
-		default:
-			work()
+			return
 		}
+		work()
 	})
 }
 

@@ -75,10 +75,6 @@ func (m *Manager) edit(args *wire.EditClassArgs, once pipeline.Request, answer f
 	}
 	old := m.table.Get(def.Number)
 	once.Log(m.host, &state.SetClass{Def: def}, func(res state.Result, err error) {
-		if res.Repeat {
-			m.edit(args, once, answer)
-			return
-		}
 		if err := pipeline.Err(&res, err); err != nil {
 			answer(nil, err)
 			return

@@ -82,8 +82,7 @@ type Pending interface {
 	Defer(release func())
 	// Deadline returns the time that its first call for this change was given.
 	Deadline(first time.Time) time.Time
-	// Remember has the state keep the result of the operation that Op is about to return, for a request. If the state
-	// has one already, the operation is not executed, and Done gets that result with Repeat set.
+	// Remember makes the operation that Op is about to return a checkpoint of a request.
 	Remember(r Request)
 	// Active reports whether the change has not ended yet.
 	Active() bool

@@ -17,7 +17,7 @@ func (r *request) quiesce() {
 			r.finish(0, err)
 			return
 		}
-		r.m.host.Log(r.startOp(), r.started)
+		r.once.At(state.StageRunning).Log(r.m.host, r.startOp(), r.started)
 	}, func(err error) { r.finish(0, err) })
 	r.barrier.Start()
 }

@@ -214,10 +214,19 @@ func (k *linker) op(c pipeline.Pending) (state.Op, error) {
 		k.refused = err
 		return &state.SnapshotEnd{Drop: true}, nil
 	}
-	if r := k.m.current; r != nil && err == nil && k.landing.Step == nil {
-		c.Remember(r.once)
+	if err == nil && k.landing.Step == nil {
+		c.Remember(pipeline.With(k.request(), &wire.CopyReply{LeftOut: k.copied.LeftOut}))
 	}
 	return op, err
+}
+
+// request is the one that the copy is made for. Its mount may not have sent it to this leader yet.
+func (k *linker) request() pipeline.Request {
+	if r := k.m.current; r != nil {
+		return r.once
+	}
+	began := &k.copied.Began
+	return pipeline.Request{Session: began.Session, Seq: began.Seq, Resumable: began.Seq != 0}
 }
 
 // endOp makes the operation that links the copy, if its names are still those that were locked and quotas have room.

@@ -16,11 +16,12 @@ const removeStep = 512
 // caller may remove it; with DropArgs.Part each inode is judged by itself instead. What changes during the walk is left
 // in either case.
 type removal struct {
-	m      *Manager
-	who    *access.Caller
-	args   *wire.DropArgs
-	once   pipeline.Request // remembered when the name itself is removed
-	answer func(*wire.DropReply, error)
+	m       *Manager
+	who     *access.Caller
+	args    *wire.DropArgs
+	once    pipeline.Request // decided when the name itself is removed
+	earlier uint64           // names that earlier leaders have removed for it
+	answer  func(*wire.DropReply, error)
 
 	dryRun   bool
 	stack    []openDir // the outermost first
@@ -38,11 +39,12 @@ type openDir struct {
 
 // Remove answers wire.AskDropCopy: it removes a tree that a snapshot has made.
 func (m *Manager) Remove(who *access.Caller, args *wire.DropArgs, once pipeline.Request, answer func(*wire.DropReply, error)) {
+	last, _ := once.Resume(m.st)
 	if res, ok := once.Executed(m.st); ok && res.Code == status.OK {
-		answer(&wire.DropReply{Removed: 1}, nil)
+		answer(&wire.DropReply{Removed: max(last.Succeeded, 1)}, nil)
 		return
 	}
-	r := &removal{m: m, who: who, args: args, once: once, answer: answer, dryRun: !args.Part}
+	r := &removal{m: m, who: who, args: args, once: once, earlier: last.Succeeded, answer: answer, dryRun: !args.Part}
 	r.start()
 }
 
@@ -62,7 +64,7 @@ func (r *removal) start() {
 		r.answer(nil, err)
 		return
 	}
-	r.reply = wire.DropReply{}
+	r.reply = wire.DropReply{Removed: r.earlier}
 	r.visit(at, ino)
 	r.step()
 }
@@ -81,6 +83,10 @@ func (r *removal) visit(at pipeline.Name, ino inode.Ino) {
 
 // step continues the walk for one turn of the loop.
 func (r *removal) step() {
+	if r.m.closed {
+		r.answer(nil, pipeline.ErrDeposed)
+		return
+	}
 	for n := 0; n < removeStep && r.inFlight < removeStep && len(r.stack) > 0; n++ {
 		if !r.next() {
 			break
@@ -156,6 +162,8 @@ func (r *removal) remove(at pipeline.Name, ino inode.Ino) {
 			}
 			if at.Dir == inode.Ino(r.args.Parent) {
 				c.Remember(r.once)
+			} else {
+				c.Remember(r.once.At(state.StageRunning))
 			}
 			op := state.Remove{Parent: at.Dir, Name: at.Name, Dir: a.Kind == inode.Dir, Hold: m.host.OpenIn(ino)}
 			return &state.DropCopied{Remove: op}, nil

@@ -48,7 +48,7 @@ func (r *request) startFromSnap() {
 		r.finish(0, status.Errorf(status.Again, "a master has not reported its version yet"))
 		return
 	}
-	m.host.Log(op, r.started)
+	r.once.At(state.StageRunning).Log(m.host, op, r.started)
 }
 
 // has reports whether an inode exists, and has some names in it.

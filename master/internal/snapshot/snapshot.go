@@ -144,7 +144,12 @@ func (r *request) repeated() bool {
 	default:
 		return false
 	}
-	r.answer(&wire.CopyReply{Ino: uint64(res.Ino), LeftOut: state.LeftOut(m.st, r.args.Time)}, pipeline.Err(&res, nil))
+	last, _ := r.once.Resume(m.st)
+	reply, err := pipeline.Progress[wire.CopyReply](&last)
+	if reply.Ino = uint64(res.Ino); err != nil { // it has no checkpoints
+		reply.LeftOut = state.LeftOut(m.st, r.args.Time)
+	}
+	r.answer(&reply, pipeline.Err(&res, nil))
 	return true
 }
 

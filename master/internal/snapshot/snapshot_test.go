@@ -342,3 +342,23 @@ func TestDroppedMergeAsksWhoHasItsFilesOpen(t *testing.T) {
 		t.Errorf("still copying: %v; the file is held by %v", f.copying(), f.State.Holds(file))
 	}
 }
+
+// A leader that links a copy before its tool has asked again leaves the answer for the next one.
+func TestUnheardCopyIsDecided(t *testing.T) {
+	f := newFixture(t)
+	f.Apply(&state.SetAttr{Ino: f.file, Valid: inode.SetMode, Mode: 0o600})
+	once := pipeline.Request{Session: pipelinetest.Session, Seq: 1, Resumable: true}
+	args := &wire.CopyArgs{Asker: wire.Asker{Uid: 7}, Source: uint64(f.At("src")), Parent: uint64(f.Mkdir("to")), Name: ".", Time: 42}
+	f.m.Take(args, once, allowed, nil)
+	f.stepUntil("it copies", f.copying)
+	for range 2 {
+		f.Depose()
+		f.lead()
+		f.m.Resume()
+		f.Run()
+	}
+	o, logged := expect[wire.CopyReply](f), len(f.Logged)
+	if f.m.Take(args, once, allowed, o.answer); o.want(nil).LeftOut != 1 || len(f.Logged) != logged {
+		t.Errorf("%+v, after %v", o.reply, f.Logged[logged:])
+	}
+}

@@ -49,7 +49,7 @@ func (w *walk) find(mayBeEmpty bool) (list []found, ok bool) {
 	} else {
 		living = f.byPath()
 	}
-	if len(f.found) == 0 && (!living || !mayBeEmpty) {
+	if w.at.cursor.Living = living; len(f.found) == 0 && w.From == nil && (!living || !mayBeEmpty) {
 		w.emit(Step{Path: w.Path, Err: cmp.Or[error](f.denied, status.NotFound)})
 		return nil, false
 	}
@@ -93,7 +93,9 @@ func (f *finder) byPath() (living bool) {
 		if f.deny(f.Caller.Enter(f.Dir)) {
 			return false
 		}
-		living = f.isLiving()
+		if living = f.isLiving(); f.From != nil {
+			living = f.From.Living
+		}
 		above := strings.TrimPrefix(st.PathOf(f.Dir), st.PathOf(f.Caller.Top()))
 		f.names = append(strings.FieldsFunc(above, func(r rune) bool { return r == '/' }), f.names...)
 	}

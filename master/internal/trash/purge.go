@@ -2,7 +2,6 @@ package trash
 
 import (
 	"iter"
-	"slices"
 
 	"github.com/varvefs/varve/master/state"
 )
@@ -13,28 +12,26 @@ import (
 func Purge(q Query) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		w := q.walk(yield)
-		all, _ := w.find(w.Path == "")
+		all, _ := w.matching(true) // the newest goes last: until then the same query has the same meaning
 		several := w.All || w.Filter != Filter{}
-		for i := range slices.Backward(all) { // the newest goes last: until then the same query has the same meaning
-			f := &all[i]
-			e, ok := w.open(f)
-			if i == 0 && !several {
+		for f, e := range all {
+			newest := w.at.cursor.Last
+			if newest && !several {
 				w.named = e.Ino
 			}
 			switch {
-			case !ok:
 			case f.contents:
-				w.purgeIn(&e, f.before, w.Filter)
+				w.purgeIn(e, f.before, w.Filter)
 				if e.Role == state.LiveMirror {
-					w.prune(&e)
+					w.prune(e)
 				} else if w.Filter == (Filter{}) && w.Caller.Remove(e.Dir, e.Ino) == nil {
-					w.takeMoved(&e)
-					w.emit(Step{Entry: e})
+					w.takeMoved(e)
+					w.emit(Step{Entry: *e})
 				}
-			case i == 0 || several:
-				w.purge(&e, f.before, w.Filter)
+			case newest || several:
+				w.purge(e, f.before, w.Filter)
 			default:
-				w.leave(&e)
+				w.leave(e)
 			}
 		}
 	}

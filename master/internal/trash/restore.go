@@ -13,29 +13,25 @@ import (
 func Restore(q Query) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		w := q.walk(yield)
-		all, ok := w.find(w.Path == "")
+		all, ok := w.matching(false)
 		several := w.Filter != Filter{} || w.Selection != state.Selection{}
-		tried, living := false, false
-		for i := range all {
-			f := &all[i]
-			e, there := w.open(f)
+		c := &w.at.cursor
+		living := c.Contents || w.From != nil && c.Living
+		for f, e := range all {
 			living = living || f.contents
-			switch {
-			case !there:
-			case tried && !several:
-				w.leave(&e)
+			switch resumed := len(w.resume) > 0; {
+			case (c.Tried || c.Taken) && !several && !resumed:
+				w.leave(e)
 			case f.contents:
-				w.restoreIn(&e, f.before)
-				tried = w.taken > 0
+				w.restoreIn(e, f.before)
 			case several:
-				w.restoreIf(&e, f.before, state.Removal{}, true)
+				w.restoreIf(e, f.before, state.Removal{}, true)
 			default:
-				w.named = e.Ino
-				w.restore(&e)
-				tried = true
+				w.named, c.Tried = e.Ino, true
+				w.restore(e)
 			}
 		}
-		if ok && w.At != 0 && w.taken == 0 && !living {
+		if ok && w.At != 0 && !c.Taken && !living {
 			w.emit(Step{Path: w.Path, Err: status.Errorf(status.NotFound, "the trash has no version of that time")})
 		}
 	}

@@ -73,6 +73,7 @@ type Query struct {
 	Path   string    // below Dir; empty: all that was removed there
 	Ino    inode.Ino // not 0: this entry, anywhere in the trash of the mount, instead
 	Into   inode.Ino // not 0: entries are restored into this directory
+	From   *Cursor   // not nil: a restore or purge goes on after it
 	Filter
 	state.Selection
 }
@@ -86,6 +87,7 @@ type Step struct {
 	Alone bool             // a restore that makes directories: the next step must be planned when they are there
 	Left  uint64           // inodes that the query does not take, though they are at its path
 	Named bool             // it is the one version that the query names: then the same query would name the next older one
+	Mark  *Mark            // where the plan is after it; nil: where it was
 }
 
 // walk is a plan under way.
@@ -97,7 +99,9 @@ type walk struct {
 	ended bool   // the rest is not wanted
 	path  []byte // of the directory that is being read, with a slash at the end unless it is empty
 	depth int    // of that directory, below the one at which the walk began
-	taken int    // steps with an entry
+
+	at     Mark
+	resume []Visit // what the walk has still to descend of Query.From
 }
 
 func (q Query) walk(yield func(Step) bool) *walk {
@@ -107,8 +111,12 @@ func (q Query) walk(yield func(Step) bool) *walk {
 // emit yields a step; false: the plan ends.
 func (w *walk) emit(s Step) bool {
 	if s.Entry.Ino != 0 {
-		w.taken++
+		w.at.cursor.Taken = true
 		s.Named = s.Entry.Ino == w.named
+	}
+	// A MovedDir goes before the directory that the walk is at.
+	if w.at.cursor.Found != 0 && (s.Err != nil || s.Left > 0 || s.Entry.Ino != 0 && s.Entry.Role != state.MovedDir) {
+		s.Mark = new(w.at)
 	}
 	w.ended = w.ended || !w.yield(s)
 	return !w.ended
@@ -147,14 +155,17 @@ func (w *walk) pathOf(e *state.TrashEntry) string { return string(w.path) + e.Na
 // each calls fn for the entries in a directory of the trash from the oldest to the newest, but not for MovedDirs, nor
 // for what was removed at the time before or later, unless that is 0.
 func (w *walk) each(dir inode.Ino, before int64, fn func(e *state.TrashEntry)) {
-	for at := (state.TrashPlace{Dir: dir}); w.pace(); {
+	for at := (state.TrashPlace{Dir: dir, Place: w.skipDone(dir, fn)}); w.pace(); {
 		e, ok := w.trash.Next(at)
 		if !ok || w.outside(dir) { // it may have been moved since the last step
+			w.at.cursor.finished(dir)
 			return
 		}
-		at.Place = e.Place + 1
+		if at.Place = e.Place + 1; w.at.cursor.met(&e) {
+			continue
+		}
 		if e.Role != state.MovedDir && !w.hidden(e.Ino) && (before == 0 || e.Role == state.LiveMirror || e.Removed < before) {
-			fn(&e)
+			w.visit(dir, Visit{e.Ino, e.Place}, &e, fn)
 		}
 	}
 }

@@ -37,8 +37,9 @@ type job struct {
 	errors int
 
 	request    pipeline.Request
-	remembered bool // the batch that it is remembered with is on its way, or was executed
-	repeated   bool // by an earlier job
+	paused     bool // the last checkpoint is that of the previous part
+	remembered bool // the batch that decides it is on its way, or was executed
+	repeated   bool // by an earlier job without checkpoints
 }
 
 // Restore answers wire.AskTrashRestore.
@@ -69,28 +70,24 @@ func (j *job) start(from Tool) {
 	}
 	j.request = from.Request
 	j.session, j.query, j.until = from.Session, query, j.k.host.Now().Add(PartTime)
-	j.step()
+	j.resume()
 }
 
 // step plans the next batch and carries it out, or answers.
 func (j *job) step() {
-	now, plans := j.k.host.Now(), &j.k.plans
-	if res, ok := j.request.Executed(j.k.st); ok && !j.remembered {
-		j.repeat(&res)
-		return
-	}
 	if j.plan == nil && !j.begin() {
 		j.answer(&j.reply, nil)
+		return
+	}
+	ended := j.plan.ended && len(j.plan.ready) == 0
+	if !ended && j.partIsOver() {
+		j.pause()
 		return
 	}
 	j.gather()
 	switch {
 	case j.plan.ended && len(j.plan.ready) == 0:
 		j.next()
-	case now.After(j.until) && !(j.remembered && j.newestOnly()): // the next request would not be known as a repetition
-		plans.park(j.plan, j.key(), now)
-		j.reply.More = true
-		j.answer(&j.reply, nil)
 	case len(j.plan.ready) == 0:
 		j.yield()
 	case j.restore:
@@ -113,49 +110,11 @@ func (j *job) next() {
 		j.yield()
 		return
 	}
-	j.reply.More = j.reply.Done < named || j.args.All
-	j.answer(&j.reply, nil)
-}
-
-// newestOnly reports whether the job takes one version of a path, and not all that match.
-func (j *job) newestOnly() bool {
-	q := &j.query
-	return q.Filter == trash.Filter{} && !q.All && (q.At == 0 || !j.restore)
-}
-
-// requestOf returns the request that is to be remembered with a batch: with the one that takes the named version, or
-// with the first if there are several.
-func (j *job) requestOf(batch []trash.Step) pipeline.Request {
-	named := slices.ContainsFunc(batch, func(s trash.Step) bool { return s.Named })
-	if j.request.Seq == 0 || j.remembered || j.newestOnly() && !named {
-		return pipeline.Request{}
-	}
-	j.remembered = true
-	return j.request
-}
-
-// repeat goes on with a request that was sent before, from the result of its batch. New names and sizes are forgotten.
-func (j *job) repeat(res *state.Result) {
-	j.remembered, j.repeated = true, true
-	j.k.plans.end(j.plan)
-	j.plan, j.reply = nil, wire.TrashWorkReply{Inodes: uint64(res.Count)}
-	if !j.newestOnly() {
-		j.yield()
+	if j.reply.More = j.reply.Done < named || j.args.All; j.paused {
+		j.answerAt(state.StageDecided, nil)
 		return
 	}
-	j.choose()
-	code := cmp.Or(res.Code, cmp.Or(res.Codes...))
-	switch {
-	case code != status.OK:
-		j.failed(j.query.Path, code)
-		j.next()
-	case j.restore:
-		j.reply.Inodes, j.reply.Items = 1, []wire.TrashItem{j.item(j.query.Path)}
-		j.k.whenIdle(j.next) // a directory may not be filled yet
-		j.k.wakeIfIdle()
-	default:
-		j.next()
-	}
+	j.answer(&j.reply, nil)
 }
 
 // begin begins or resumes the plan for the next path or inode; false: there is none left.
@@ -169,6 +128,7 @@ func (j *job) begin() bool {
 	}
 	if j.plan = j.k.plans.resume(j.key()); j.plan == nil {
 		j.plan = j.k.plans.begin(steps(j.query))
+		j.plan.from = j.query.From
 	}
 	return true
 }
@@ -196,8 +156,8 @@ func (j *job) key() planKey {
 
 // gather follows the plan until it has a batch, for one turn of the loop at most.
 func (j *job) gather() {
-	p := j.plan
-	for looked := 0; looked < StepsPerTurn && len(p.ready) < BatchSize && !p.ended; looked++ {
+	p, pathBytes := j.plan, 0
+	for looked := 0; looked < StepsPerTurn && len(p.ready) < BatchSize && pathBytes < batchPathBytes && !p.ended; looked++ {
 		if n := len(p.ready); j.restore && n > 0 && (p.ready[n-1].Alone || p.ready[n-1].Entry.Dir != p.ready[0].Entry.Dir) {
 			return
 		}
@@ -208,8 +168,9 @@ func (j *job) gather() {
 		case step.Err != nil:
 			j.failed(step.Path, step.Err)
 		case step.Entry.Ino != 0:
-			p.ready = append(p.ready, step)
+			p.ready, p.beforeReady, pathBytes = append(p.ready, step), p.mark, pathBytes+len(step.Path)
 		}
+		p.mark = cmp.Or(step.Mark, p.mark)
 	}
 }
 
@@ -262,31 +223,45 @@ func placesOf(batch []trash.Step) (places []state.TrashPlace) {
 	return places
 }
 
+// purging is what the answer counts of a batch.
+type purging struct {
+	Files uint64             `json:"files,omitempty"` // all but directories
+	Bytes uint64             `json:"bytes,omitempty"`
+	Dirs  []state.TrashPlace `json:"dirs,omitempty"` // which stay if they are not empty
+}
+
 func (j *job) purgeBatch(batch []trash.Step) {
 	k := j.k
-	sizes := make([]uint64, len(batch))
+	var p purging
 	for i := range batch {
-		if e := &batch[i].Entry; e.Role == state.RemovedFile {
+		switch e := &batch[i].Entry; e.Role {
+		case state.RemovedDir:
+			p.Dirs = append(p.Dirs, e.TrashPlace)
+		case state.RemovedFile:
 			a, _ := k.st.Attr(e.Ino)
-			sizes[i] = a.Size
+			p.Files, p.Bytes = p.Files+1, p.Bytes+a.Size
+		case state.RemovedLink:
+			p.Files++
 		}
 	}
-	j.requestOf(batch).Log(k.host, &state.PurgeEntries{Entries: placesOf(batch)}, func(res state.Result, err error) {
+	op := &state.PurgeEntries{Entries: placesOf(batch)}
+	j.checkpoint(batch, progress{Purging: p}).Log(k.host, op, func(res state.Result, err error) {
 		if err := pipeline.Err(&res, err); err != nil {
 			j.abort(err)
 			return
 		}
-		if res.Repeat {
-			j.repeat(&res)
-			return
-		}
 		k.Changed(&res)
-		for i := range batch {
-			e := &batch[i].Entry
-			if _, stays := k.st.Trash().At(e.TrashPlace); !stays && e.Role != state.LiveMirror && e.Role != state.MovedDir {
-				j.reply.Inodes, j.reply.Bytes = j.reply.Inodes+1, j.reply.Bytes+sizes[i]
-			}
-		}
-		j.yield()
+		j.purged(&p)
 	})
+}
+
+// purged counts a batch that was applied, and goes on.
+func (j *job) purged(p *purging) {
+	j.reply.Inodes, j.reply.Bytes = j.reply.Inodes+p.Files, j.reply.Bytes+p.Bytes
+	for _, dir := range p.Dirs {
+		if _, stays := j.k.st.Trash().At(dir); !stays {
+			j.reply.Inodes++
+		}
+	}
+	j.yield()
 }

@@ -1,6 +1,7 @@
 package trashkeeper
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"time"
@@ -23,8 +24,19 @@ type plan struct {
 	ready []trash.Step // with entries, not carried out yet
 	ended bool
 
+	from              *trash.Cursor // where it began
+	mark, beforeReady *trash.Mark   // after its last step, and before the last of ready
+
 	key   planKey // while it waits
 	since time.Time
+}
+
+// cursor is the place up to which all steps are counted, or taken out of ready. At most one may be left there.
+func (p *plan) cursor() *trash.Cursor {
+	if len(p.ready) > 0 {
+		return cmp.Or(p.beforeReady.Cursor(), p.from)
+	}
+	return cmp.Or(p.mark.Cursor(), p.from)
 }
 
 // planKey names the plan that a request continues.

@@ -88,8 +88,15 @@ func (k *Keeper) AdmitMove(
 type restore struct {
 	job      *job
 	batch    []trash.Step
-	home     inode.Ino    // the directory that the batch returns to
-	admitted []trash.Step // the part of batch that quotas have room for
+	home     inode.Ino // the directory that the batch returns to
+	admitted restoring // the part of batch that quotas have room for
+}
+
+// restoring is what the answer says of a batch.
+type restoring struct {
+	Home  inode.Ino `json:"home,omitempty"`
+	Paths []string  `json:"paths,omitempty"`
+	Dir   bool      `json:"dir,omitempty"` // it is one directory
 }
 
 func (j *job) restoreBatch(batch []trash.Step) {
@@ -125,19 +132,21 @@ func (r *restore) op(c pipeline.Pending) (state.Op, error) {
 			return nil, wait.ErrWaiting
 		}
 	}
+	var admitted []trash.Step
+	r.admitted = restoring{Home: r.home, Dir: r.batch[0].Entry.IsDir()}
 	for i, err := range refused {
 		if err != nil {
 			j.failed(r.batch[i].Path, err)
 		} else {
-			r.admitted = append(r.admitted, r.batch[i])
+			admitted, r.admitted.Paths = append(admitted, r.batch[i]), append(r.admitted.Paths, r.batch[i].Path)
 		}
 	}
-	if len(r.admitted) == 0 {
+	if len(admitted) == 0 {
 		return nil, nil
 	}
-	c.Remember(j.requestOf(r.admitted))
+	c.Remember(j.checkpoint(admitted, progress{Restoring: r.admitted}))
 	q := &j.query
-	op := state.Recover{Entries: placesOf(r.admitted), To: q.Into, Selection: q.Selection, Uid: q.Caller.Uid}
+	op := state.Recover{Entries: placesOf(admitted), To: q.Into, Selection: q.Selection, Uid: q.Caller.Uid}
 	if view := trash.ViewOf(q.Caller); view.Tenant != 0 {
 		return &state.RecoverFor{Recover: op, View: view}, nil
 	}
@@ -145,24 +154,25 @@ func (r *restore) op(c pipeline.Pending) (state.Op, error) {
 }
 
 func (r *restore) done(res state.Result) {
-	j, k := r.job, r.job.k
-	if res.Repeat {
-		j.repeat(&res)
-		return
-	}
-	k.Changed(&res)
+	r.job.k.Changed(&res)
+	r.job.restoredAll(&r.admitted, &res)
+}
+
+// restoredAll adds a batch that was applied to the reply, and goes on.
+func (j *job) restoredAll(batch *restoring, res *state.Result) {
+	k := j.k
 	w := k.host.Waits().Group(j.yield)
 	defer w.Add()() // so that the job continues even if there is nothing to wait for
-	dirs := map[inode.Ino]bool{r.home: true}
-	for i := range r.admitted {
-		switch step := &r.admitted[i]; {
+	dirs := map[inode.Ino]bool{batch.Home: true}
+	for i, path := range batch.Paths {
+		switch {
 		case res.Code != status.OK:
-			j.failed(step.Path, res.Code)
+			j.failed(path, res.Code)
 		case res.Codes[i] != status.OK:
-			j.failed(step.Path, res.Codes[i])
+			j.failed(path, res.Codes[i])
 		default:
 			dirs[res.Names[i].Dir] = true
-			j.restored(w, step, res.Names[i])
+			j.restored(w, path, batch.Dir, res.Names[i])
 		}
 	}
 	for dir := range dirs { // a mount may have cached that the names do not exist
@@ -171,14 +181,14 @@ func (r *restore) done(res state.Result) {
 }
 
 // restored adds an entry that has a name again to the reply. w waits until a directory has been filled.
-func (j *job) restored(w *wait.Group, step *trash.Step, at state.NamePlace) {
+func (j *job) restored(w *wait.Group, path string, isDir bool, at state.NamePlace) {
 	k, r := j.k, &j.reply
 	if len(r.Items) < maxListed {
-		item := j.item(step.Path)
+		item := j.item(path)
 		item.To = j.shown(at)
 		r.Items = append(r.Items, item)
 	}
-	if !step.Entry.IsDir() {
+	if !isDir {
 		ino, _ := k.st.Lookup(at.Dir, at.Name)
 		a, _ := k.st.Attr(ino)
 		r.Inodes, r.Bytes = r.Inodes+1, r.Bytes+a.Size
@@ -187,6 +197,9 @@ func (j *job) restored(w *wait.Group, step *trash.Step, at state.NamePlace) {
 	done := w.Add()
 	k.whenIdle(func() { // it runs in the turn of the wake-up, so before the next restore can be applied
 		n := k.st.Trash().Filled()
+		if last, ok := j.request.Resume(k.st); ok { // an earlier leader may have gone on to another one
+			n = last.Filled
+		}
 		r.Inodes, r.Bytes, r.Left, r.Partial = r.Inodes+n.Inodes, r.Bytes+n.Bytes, r.Left+n.Left, r.Partial+n.Partial
 		done()
 	})
@@ -196,6 +209,9 @@ func (j *job) restored(w *wait.Group, step *trash.Step, at state.NamePlace) {
 // shown is the path of a name as seen from the directory of the request, or else from the root of the mount.
 func (j *job) shown(at state.NamePlace) string {
 	st := j.k.st
+	if fence := j.query.Caller.Fence; fence != 0 && !st.Within(at.Dir, fence) { // it has been moved since the checkpoint
+		return at.Name
+	}
 	whole := path.Join(st.PathOf(at.Dir), at.Name)
 	dir := j.query.Dir
 	if home, _ := st.HomeOf(dir); home != 0 {

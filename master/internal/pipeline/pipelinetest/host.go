@@ -98,7 +98,9 @@ func (h *Host) log(r pipeline.Request, op state.Op, done func(state.Result, erro
 		var res state.Result
 		if h.LogErr == nil {
 			h.Logged = append(h.Logged, op)
-			res = h.State.Apply(&state.Entry{Time: h.entryTime(), Session: r.Session, Seq: r.Seq, Done: r.Done, Op: op})
+			e := &state.Entry{Time: h.entryTime(), Op: op}
+			r.Mark(h.State, e)
+			res = h.State.Apply(e)
 		}
 		if done != nil {
 			done(res, h.LogErr)
