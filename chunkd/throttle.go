@@ -46,8 +46,8 @@ type account struct {
 	core        fair.Account[flow, heldRequest]
 	leader      *link.Conn
 	epoch       uint64
-	resets      int  // so that the answer to an older charge does not count
-	booked      bool // the leader has taken the charge under way
+	resets      int       // so that the answer to an older charge does not count
+	due         time.Time // when the charge under way ends if the leader does not answer; zero: there is none
 	exempt      []uint64
 	exemptUntil time.Duration
 }
@@ -115,15 +115,17 @@ func (t *throttle) exempt(r *link.Request) {
 	}
 }
 
-// reset follows a new list. Another leader knows of no payment, so it could not end a wait for it. The same one on a new
-// connection is not charged again for what it has answered.
+// reset follows a new list. Another leader knows of no payment, so it could not end a wait for it. The same one may have
+// taken the charge under way, whether or not its answer has come. So on a new connection it gets an empty charge, by
+// which it learns whom to send exemptions, and whose answer says when all that it has taken is earned.
 func (a *account) reset(leader *link.Conn, epoch, rate uint64) {
 	a.mu.Lock()
-	if leader != a.leader && !a.booked || epoch != a.epoch || rate != a.core.Rate() {
-		a.epoch, a.resets, a.booked = epoch, a.resets+1, false
+	if epoch != a.epoch || rate != a.core.Rate() {
+		a.epoch, a.resets, a.due = epoch, a.resets+1, time.Time{}
 		a.core.Reset(rate)
-	} else if leader != a.leader {
-		go a.charge(leader, fair.Charge{}) // it tells only the connections that have paid who is exempt
+	} else if leader != a.leader && !a.due.IsZero() {
+		a.resets++
+		go a.pay(leader, fair.Charge{}, a.due, a.resets)
 	}
 	a.leader = leader
 	a.settle()
@@ -165,7 +167,8 @@ func (a *account) settle() {
 		}
 	}
 	if c, ok := a.core.Due(now); ok {
-		go a.pay(a.leader, c, a.core.Alone(c), a.resets)
+		a.due = time.Now().Add(a.core.Alone(c))
+		go a.pay(a.leader, c, a.due, a.resets)
 	}
 	a.mu.Unlock()
 	for _, f := range ready {
@@ -184,20 +187,15 @@ func (a *account) charge(leader *link.Conn, c fair.Charge) *wire.ChargeReply {
 	return reply
 }
 
-// pay makes a charge, and ends it when the leader says, or without an answer after the time alone.
-func (a *account) pay(leader *link.Conn, c fair.Charge, alone time.Duration, resets int) {
-	began := time.Now()
+// pay makes a charge, and ends it when the leader says, or without an answer when it is due.
+func (a *account) pay(leader *link.Conn, c fair.Charge, due time.Time, resets int) {
 	reply := a.charge(leader, c)
 	if reply == nil {
-		reply = &wire.ChargeReply{Wait: int64(alone - time.Since(began))}
-	} else {
-		a.mu.Lock()
-		a.booked = a.booked || a.resets == resets
-		a.mu.Unlock()
+		reply = &wire.ChargeReply{Wait: int64(time.Until(due))}
 	}
 	time.AfterFunc(time.Duration(reply.Wait), func() {
 		if a.mu.Lock(); a.resets == resets {
-			a.booked = false
+			a.due = time.Time{}
 			a.core.Paid(int(reply.Servers), time.Since(processStart))
 			time.AfterFunc(fair.WindowLife, func() { a.mu.Lock(); a.settle() })
 		}

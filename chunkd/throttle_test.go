@@ -10,7 +10,10 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// dialLeader connects to a leader that has each charge wait so long. charges lists their bytes.
+const noAnswer = -1
+
+// dialLeader connects to a leader that has each charge wait so long, or with noAnswer does not answer. charges
+// lists their bytes.
 func dialLeader(t *testing.T, wait time.Duration) (conn *link.Conn, charges func() []uint64) {
 	var mu sync.Mutex
 	var list []uint64
@@ -24,7 +27,9 @@ func dialLeader(t *testing.T, wait time.Duration) (conn *link.Conn, charges func
 			mu.Lock()
 			defer mu.Unlock()
 			list = append(list, c.Bytes)
-			r.Reply(&wire.ChargeReply{Wait: int64(wait), Servers: 1}, nil, nil)
+			if wait != noAnswer {
+				r.Reply(&wire.ChargeReply{Wait: int64(wait), Servers: 1}, nil, nil)
+			}
 		}), wire.RoleChunkd))
 	if err != nil {
 		t.Fatal(err)
@@ -55,21 +60,19 @@ func TestIdleServerPaysWhatItOwes(t *testing.T) {
 
 // A charge is made again for another leader. The same one gets an empty charge, by which it knows the new connection.
 func TestLeaderIsChargedOnce(t *testing.T) {
-	conn, _ := dialLeader(t, time.Hour)
+	t.Run("answered", func(t *testing.T) { checkChargedOnce(t, time.Hour) })
+	t.Run("answer lost", func(t *testing.T) { checkChargedOnce(t, noAnswer) })
+}
+
+func checkChargedOnce(t *testing.T, wait time.Duration) {
+	conn, charges := dialLeader(t, wait)
 	a := new(account)
-	a.reset(conn, 1, 1e9)
-	eventually(t, "the leader has answered a charge in time", func() bool {
-		a.mu.Lock()
-		booked, idle := a.booked, a.core.Waiting() == 0
-		a.mu.Unlock()
-		if idle {
-			a.owe(flow{}, 1000)
-		}
-		return booked
-	})
+	a.reset(conn, 1, 1)
+	a.owe(flow{}, 1000)
+	eventually(t, "the leader has the charge", func() bool { return len(charges()) > 0 })
 	for _, step := range []struct{ epoch, bytes uint64 }{{1, 0}, {2, 1000}} {
 		conn, charges := dialLeader(t, time.Hour)
-		a.reset(conn, step.epoch, 1e9)
+		a.reset(conn, step.epoch, 1)
 		eventually(t, "the new connection has a charge", func() bool { return len(charges()) > 0 })
 		if got := charges(); !slices.Equal(got, []uint64{step.bytes}) {
 			t.Errorf("the leader of epoch %d is charged %v, want %d", step.epoch, got, step.bytes)
