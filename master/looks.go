@@ -216,6 +216,9 @@ func (l *loop) startCall(s *session, m, reply wire.Message, done func(error)) {
 
 // readTail answers wire.ReadTail. The writer of a file that flags guard is not believed: it could make up the past.
 func (l *loop) readTail(q *request, m *wire.ReadTail) {
+	if l.overReadLimit(q, m.Ino) {
+		return
+	}
 	l.load.CountRead()
 	s := l.writerOf(q, m.Ino)
 	if s == nil || s.conn == nil || !s.conn.Has(wire.Release5) || len(s.tailReads) == maxTailReads ||
@@ -234,6 +237,7 @@ func (l *loop) readTail(q *request, m *wire.ReadTail) {
 		case err != nil || q.check() != nil || q.s.access().MayFetch(m.Ino) != nil:
 			l.reply(q, &wire.TailReply{})
 		default:
+			l.throttle.Relayed(q.s.forThrottle(), len(reply.Bytes))
 			l.reply(q, reply)
 		}
 	})

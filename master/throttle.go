@@ -87,10 +87,19 @@ func (l *loop) repaying(q *request, ino inode.Ino) bool {
 	if !q.s.confined() {
 		return false
 	}
+	return l.awaitsEarned(q, ino, l.throttle.Repaid(q.s.forThrottle()))
+}
+
+// overReadLimit is repaying for a read that a file's writer serves, and that no chunkserver holds back.
+func (l *loop) overReadLimit(q *request, ino inode.Ino) bool {
+	return q.s.confined() && l.awaitsEarned(q, ino, l.throttle.ReadsEarned(q.s.forThrottle()))
+}
+
+func (l *loop) awaitsEarned(q *request, ino inode.Ino, earned int64) bool {
 	if q.repaid == 0 {
 		q.repaid = math.MaxInt64
 	}
-	q.repaid = max(min(q.repaid, l.throttle.Repaid(q.s.forThrottle())), 1) // a later debt is not this request's
+	q.repaid = max(min(q.repaid, earned), 1) // a later debt is not this request's
 	if q.repaid <= max(l.nanos(), 1) || l.caps.Revoking(ino, q.s.id) || l.attr(ino).Kind != inode.File {
 		q.repaid = 1
 		return false

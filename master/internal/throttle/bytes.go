@@ -48,3 +48,21 @@ func (m *Manager) Repaid(who Mount) int64 {
 	}
 	return 0
 }
+
+// Relayed counts bytes that a mount has read from another mount, by way of the master.
+func (m *Manager) Relayed(who Mount, bytes int) {
+	if t, now := m.tenants[who.Credential], m.now(); t != nil && t.settling == 0 {
+		t.read.used += uint64(bytes)
+		t.read.delays(t.read.Take(uint64(bytes), now), now)
+	}
+}
+
+// ReadsEarned is when, by Host.Nanos, the credential of a mount will have earned all that it has read. It is 0 for a
+// mount that need not wait.
+func (m *Manager) ReadsEarned(who Mount) int64 {
+	t, now := m.tenants[who.Credential], m.now()
+	if t == nil || t.read.Debt(now) == 0 || m.passes(t, who.Session) {
+		return 0
+	}
+	return int64(now + t.read.Debt(now))
+}
