@@ -86,6 +86,9 @@ func (b *budget) Run() int64 {
 func (b *budget) Share() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.window > 0 {
+		return min(b.share(), (b.window+b.codedMost())/max(b.streams, 1))
+	}
 	return b.share()
 }
 

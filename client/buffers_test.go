@@ -73,6 +73,23 @@ func TestSlowLineBoundsTheBuffer(t *testing.T) {
 	}
 }
 
+// Under a limit, streams that are coded run ahead by a few seconds of it together, and not by a chunk each.
+func TestLimitBoundsCodedStreams(t *testing.T) {
+	for _, c := range []struct{ rate, least, most int64 }{{4 << 20, 1, 2 << 20}, {40 << 20, codedBytes, 100 << 20}} {
+		b := newBudget(512 << 20)
+		b.setWindow(c.rate / 2)
+		for range 4 {
+			m := &fileMemory{budget: b}
+			for m.setCoded(true); b.carries(m, blockSize); {
+				b.add(m, blockSize)
+			}
+		}
+		if b.used < c.least || b.used > c.most || b.Share() > c.most {
+			t.Errorf("at %d bytes a second %d are dirty, and a stream may hold back %d", c.rate, b.used, b.Share())
+		}
+	}
+}
+
 // TestWritesMeasureTheLine: the answers of chunkservers reach the gauge, each once.
 func TestWritesMeasureTheLine(t *testing.T) {
 	c := startCluster(t, 2, false).connect(nil)

@@ -292,7 +292,7 @@ func (c *Client) Close(ctx context.Context) error {
 	if c.closing.Swap(true) {
 		return nil
 	}
-	ctx, done := c.outlastLimits(ctx)
+	ctx, done := c.OutlastLimits(ctx)
 	defer done()
 	err := c.quiesce(ctx)
 	c.nameLosses()

@@ -10,12 +10,20 @@ import (
 // deliverPatience is how long Deliver waits while nothing gets on: servers may be away.
 const deliverPatience = 2 * time.Second
 
+// patienceToDeliver is deliverPatience, and under a limit the time for which a credential may be paused on top.
+func (c *Client) patienceToDeliver() time.Duration {
+	if c.Limited() {
+		return deliverPatience + 10*time.Second
+	}
+	return deliverPatience
+}
+
 // Deliver has done at once what is otherwise done within about a second of the close of a file:
 // it returns when all that programs have written and closed is on the disks of its
 // copies, and logged by the master, as are the names; or when nothing gets on. What
 // is open and being written goes on as usual. It promises nothing: SyncAll does.
 func (c *Client) Deliver(ctx context.Context) {
-	names, stop := context.WithTimeout(ctx, deliverPatience)
+	names, stop := context.WithTimeout(ctx, c.patienceToDeliver())
 	err := c.early.drain(names)
 	if err == nil {
 		c.sendAtimes(names)
@@ -72,7 +80,7 @@ func (c *Client) deliver(ctx context.Context, leases bool, left []*node) {
 		left = rest
 		if len(left) < best {
 			last, best = time.Now(), len(left)
-		} else if time.Since(last) > deliverPatience {
+		} else if time.Since(last) > c.patienceToDeliver() {
 			break
 		}
 	}

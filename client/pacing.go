@@ -58,7 +58,7 @@ func (m *fileMemory) setCoded(coded bool) {
 
 // overBound says whether more is dirty than the line carries in a few seconds. mu is held.
 func (b *budget) overBound() bool {
-	dirty := b.used + b.admitted - b.retained - b.coded
+	dirty := b.used + b.admitted - b.retained - min(b.coded, b.codedMost())
 	return !b.down && (dirty >= b.gauge.Bound() || b.window > 0 && dirty >= b.window)
 }
 
@@ -72,7 +72,7 @@ func (b *budget) backedUp() bool {
 // carries says whether the line has room for a write. While answers are prompt it is some disks that are behind, and
 // files on the others keep their share. mu is held.
 func (b *budget) carries(m *fileMemory, size int64) bool {
-	return !b.overBound() || m.coded && m.used < codedBytes ||
+	return !b.overBound() || m.coded && m.used < codedBytes && b.coded < b.codedMost() ||
 		b.window == 0 && (m.used+size <= smallWrites || b.gauge.Prompt() && m.used < b.gauge.Bound()/(b.streams+1))
 }
 

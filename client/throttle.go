@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -30,7 +31,7 @@ type throttle struct {
 	machine limits.Limits
 	rates   auth.Rates
 	conn    *link.Conn // on which they have come, and with which they end
-	delays  bool       // the last ones were for writes or operations
+	delays  bool       // the last ones had a limit
 }
 
 // serveThrottle answers wire.Throttle.
@@ -45,7 +46,7 @@ func (c *Client) serveThrottle(r *link.Request) {
 	t, conn := &c.throttle, r.Conn()
 	t.mu.Lock()
 	first := t.conn != conn
-	t.rates, t.conn, t.delays = m.Rates, conn, m.Rates.Write > 0 || m.Rates.Ops > 0
+	t.rates, t.conn, t.delays = m.Rates, conn, m.Rates != auth.Rates{}
 	c.resizeBuffers()
 	t.mu.Unlock()
 	if !c.spawn(func() {
@@ -84,13 +85,18 @@ func (c *Client) unthrottleAfter(conn *link.Conn) {
 	}
 }
 
-// outlastLimits returns a context that ends with ctx. Under a limit for writes or operations a deadline of ctx ends it
-// only when nothing gets on any more: a limit must not cost accepted writes.
-func (c *Client) outlastLimits(ctx context.Context) (context.Context, context.CancelFunc) {
+// Limited reports whether the servers may hold requests back for a limit of the client's credential.
+func (c *Client) Limited() bool {
 	c.throttle.mu.Lock()
-	delays := c.throttle.delays
-	c.throttle.mu.Unlock()
-	if !delays {
+	defer c.throttle.mu.Unlock()
+	return c.throttle.delays
+}
+
+// OutlastLimits returns a context that ends with ctx. While the client is Limited, a deadline of ctx ends it only when
+// nothing gets on any more: a limit must not cost accepted writes. That goes for a limit of reads, too, since the kernel
+// writes the pages of a file only when those before them have been read.
+func (c *Client) OutlastLimits(ctx context.Context) (context.Context, context.CancelFunc) {
+	if !c.Limited() {
 		return ctx, func() {}
 	}
 	progress := func() uint64 {
@@ -136,11 +142,24 @@ func (b *budget) setWindow(bytes int64) {
 	b.admit()
 }
 
+// codedMost is how much of pacing.coded may lie beyond the bounds. Under a limit that is two seconds of it for all files
+// together, and nothing if that is less than a chunk: a revocation would exempt more than the credential pays for
+// afterwards. mu is held.
+func (b *budget) codedMost() int64 {
+	switch most := throttledParts * b.window; {
+	case b.window == 0:
+		return math.MaxInt64
+	case most >= codedBytes:
+		return most
+	}
+	return 0
+}
+
 // overWindow says whether more is dirty than the window and one write.
 func (b *budget) overWindow() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.window > 0 && b.used-b.retained-b.coded > b.window+2*blockSize
+	return b.window > 0 && b.used-b.retained-min(b.coded, b.codedMost()) > b.window+2*blockSize
 }
 
 // overWindow says whether more async operations are open than the window allows.

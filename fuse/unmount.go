@@ -100,7 +100,7 @@ func (s *Server) Abort() error {
 	return nil
 }
 
-// mappedPatience is how long Abort waits for the pages of mappings.
+// mappedPatience is how long Abort waits for the pages of mappings, unless a limit of the credential holds them back.
 const mappedPatience = 10 * time.Second
 
 // mappable lists the open files whose pages programs may have changed in memory.
@@ -118,6 +118,14 @@ func (f *fileSystem) mappable() map[inode.Ino]*cache.Inode {
 func (s *Server) writeMapped() {
 	ctx, stop := context.WithTimeout(s.fs.ctx, mappedPatience)
 	defer stop()
+	select {
+	case <-s.fs.gate.connected:
+		if s.fs.client != nil {
+			ctx, stop = s.fs.client.OutlastLimits(ctx)
+			defer stop()
+		}
+	default:
+	}
 	s.fs.writePages(ctx, s.fs.mappable())
 }
 

@@ -177,6 +177,48 @@ func TestLimitLosesNothingAtClose(t *testing.T) {
 	must(t, expect(t.Context(), open(t, c.Client(t), inode.Root, "file"), data))
 }
 
+// So does a mount that is ended under a program, with the pages of a mapping. They take longer than it waits otherwise.
+func TestLimitLosesNoMappedPages(t *testing.T) {
+	t.Parallel()
+	c, data := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), bytes.Repeat([]byte("12345678"), mib/4)
+	c.limit(t, "write", wire.LeastByteRate)
+	m := c.MountWith(t, rig.MountOptions{Credential: c.file})
+	f, err := os.Create(m.Dir + "/file")
+	must(t, err)
+	defer f.Close()
+	must(t, f.Truncate(int64(len(data))))
+	pages, err := syscall.Mmap(int(f.Fd()), 0, len(data), syscall.PROT_WRITE, syscall.MAP_SHARED)
+	must(t, err)
+	defer syscall.Munmap(pages)
+	copy(pages, data)
+	m.Stop()
+	must(t, expect(t.Context(), open(t, c.Client(t), inode.Root, "file"), data))
+}
+
+// The end of a file that is being written comes from its writer, past the chunkservers.
+func TestLimitHoldsBesideAWriter(t *testing.T) {
+	c, ctx := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), t.Context()
+	c.limit(t, "read", mib)
+	cl, data := c.connect(t), make([]byte, mib/8)
+	must(t, write(ctx, open(t, c.Client(t), inode.Root, "log"), data, true))
+	n, err := cl.Lookup(ctx, inode.Root, "log")
+	must(t, err)
+	f, err := cl.Open(ctx, n.Attr.Ino, syscall.O_RDONLY)
+	must(t, err)
+	defer f.Close()
+	if !f.BesideWriter() {
+		t.Fatal("the writer has given the file back")
+	}
+	began := time.Now()
+	for range 9 {
+		_, err := f.BeginUncachedRead(ctx, data, 0)
+		must(t, err)
+	}
+	if took := time.Since(began); took < time.Second/2 || took > latency.Bound(2*time.Second) {
+		t.Errorf("what the limit allows in a second takes %v", took)
+	}
+}
+
 // A job is what the programs of a mount do against a limit.
 type job struct {
 	name, limit string

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -41,14 +42,24 @@ func NotifyParent(text string, err error) {
 // NotifySystemd reports to the service manager that this process is ready, if it was
 // started as a service of Type=notify: see sd_notify(3).
 func NotifySystemd() error {
+	defer os.Unsetenv("NOTIFY_SOCKET")
+	return notifySystemd("READY=1")
+}
+
+// ExtendStop asks the service manager not to kill a service that is stopping for so long from now on. From any process
+// but the main one that needs NotifyAccess=all.
+func ExtendStop(d time.Duration) error {
+	return notifySystemd(fmt.Sprint("EXTEND_TIMEOUT_USEC=", d.Microseconds()))
+}
+
+func notifySystemd(text string) error {
 	name := os.Getenv("NOTIFY_SOCKET")
 	if name == "" {
 		return nil
 	}
-	_ = os.Unsetenv("NOTIFY_SOCKET")
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: name, Net: "unixgram"})
 	if err == nil {
-		_, err = c.Write([]byte("READY=1"))
+		_, err = c.Write([]byte(text))
 		_ = c.Close()
 	}
 	if err != nil {

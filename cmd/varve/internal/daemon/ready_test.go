@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"errors"
 	"net"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 func TestNotifySystemd(t *testing.T) {
@@ -18,12 +20,13 @@ func TestNotifySystemd(t *testing.T) {
 	}
 	defer l.Close()
 	t.Setenv("NOTIFY_SOCKET", name)
-	if err := NotifySystemd(); err != nil {
+	if err := errors.Join(ExtendStop(time.Second), NotifySystemd()); err != nil {
 		t.Fatal(err)
 	}
 	b := make([]byte, 100)
-	n, err := l.Read(b)
-	if err != nil || string(b[:n]) != "READY=1" {
-		t.Errorf("said %q, %v", b[:n], err)
+	for _, want := range []string{"EXTEND_TIMEOUT_USEC=1000000", "READY=1"} {
+		if n, err := l.Read(b); err != nil || string(b[:n]) != want {
+			t.Errorf("said %q, %v", b[:n], err)
+		}
 	}
 }

@@ -223,7 +223,7 @@ const (
 )
 
 // LongestStop bounds the time from a signal to the end of a mount's process, beyond its stop_delay. An abort may
-// take another busyPatience for mapped pages.
+// take another busyPatience for mapped pages. Under a limit of its credential a mount takes as long as that needs.
 const LongestStop = 3*busyPatience + closePatience
 
 // mounted is a file system that this process serves.

@@ -219,6 +219,7 @@ func (w *worker) obey(ctx context.Context) {
 			time.Sleep(delay)
 			again = nil // at a shutdown both systemd and the process that has started the mount send a signal
 		}
+		go w.extendStop()
 		unmount(w.server, again, w.log)
 	}()
 	go func() {
@@ -228,6 +229,24 @@ func (w *worker) obey(ctx context.Context) {
 			cancel()
 		}
 	}()
+}
+
+// extendStop keeps systemd from killing a mount that is still writing at the rate of its limit.
+func (w *worker) extendStop() {
+	cl := w.client.Load()
+	if cl == nil || !cl.Limited() {
+		return
+	}
+	w.log.Info("the mount ends when it has written what is left, at the rate of its limit", "dir", w.Dir)
+	usual, cancel := context.WithTimeout(context.Background(), busyPatience)
+	defer cancel()
+	writing, done := cl.OutlastLimits(usual)
+	defer done()
+	for ; writing.Err() == nil; time.Sleep(busyPatience) {
+		if err := daemon.ExtendStop(2 * LongestStop); err != nil {
+			w.log.Warn("systemd may kill the mount before it has written everything", "dir", w.Dir, "err", err)
+		}
+	}
 }
 
 // finish returns when it is unmounted and all is written.
