@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -25,6 +26,7 @@ type Launch struct {
 	Shell    []string // such as ssh with its options; the host and a command line follow
 	Command  []string // that runs Cluster on a host, and prints the report as JSON
 	Progress func(string)
+	Wait     time.Duration // for a host to join; 0: a minute
 }
 
 // hangUpPatience is how long a host may take to clean up.
@@ -82,20 +84,36 @@ func (l *Launch) run(ctx context.Context, host string, more []string, out io.Wri
 		line = append(line, "'"+strings.ReplaceAll(arg, "'", `'\''`)+"'")
 	}
 	c := exec.CommandContext(ctx, l.Shell[0], slices.Concat(l.Shell[1:], []string{host, strings.Join(line, " ")})...)
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // it outlives Ctrl-C, so that the host can clean up
+	// Without a terminal it outlives Ctrl-C, so that the host can clean up, and ssh fails where it would ask a question.
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	in, errIn := c.StdinPipe()
 	said, errOut := c.StderrPipe()
 	c.Stdout, c.WaitDelay, c.Cancel = out, hangUpPatience, func() error { return in.Close() }
 	if err := cmp.Or(errIn, errOut, c.Start()); err != nil {
 		return err
 	}
-	last := ""
+	last, wait := "", cmp.Or(l.Wait, time.Minute)
+	var late atomic.Bool
+	joining := time.AfterFunc(wait, func() {
+		late.Store(true)
+		_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL) // it may have ended
+	})
 	for lines := bufio.NewScanner(said); lines.Scan(); {
 		if last = lines.Text(); !strings.HasPrefix(last, "varve: ") {
 			heard(last)
 		}
+		if strings.Contains(last, " is host ") {
+			joining.Stop()
+		}
 	}
 	err := c.Wait()
+	switch joining.Stop(); {
+	case late.Load():
+		return fmt.Errorf("it has not joined within %v: check that '%s %s true' asks no question, and that its mount answers",
+			wait, strings.Join(l.Shell, " "), host)
+	case err != nil && strings.HasPrefix(last, "Host key verification failed"):
+		return fmt.Errorf("its host key is unknown or has changed: run 'ssh %s' once, and check the key", host)
+	}
 	if err != nil && last != "" && !strings.HasPrefix(last, "round ") && !strings.Contains(last, " is host ") {
 		return errors.New(strings.TrimPrefix(last, "varve: "))
 	}

@@ -23,7 +23,7 @@ type lockstep struct {
 }
 
 func lockstepRound(ctx context.Context, o ClusterOptions) (_ []Row, err error) {
-	dir, err := os.MkdirTemp(o.Dir, "perf-lockstep")
+	dir, err := scratchDir(ctx, o.Dir, "perf-lockstep")
 	if err != nil {
 		return nil, err
 	}

@@ -56,7 +56,7 @@ func joinTeam(ctx context.Context, o ClusterOptions) (*team, context.Context, er
 	for i := range t.names {
 		t.names[i] = fmt.Sprint("host number ", i+1)
 	}
-	beats, err := t.takeRank(o)
+	beats, err := t.takeRank(ctx, o)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,11 +74,12 @@ func joinTeam(ctx context.Context, o ClusterOptions) (*team, context.Context, er
 }
 
 // takeRank makes this host's file, with the first free rank unless a launcher has chosen one.
-func (t *team) takeRank(o ClusterOptions) (*os.File, error) {
+func (t *team) takeRank(ctx context.Context, o ClusterOptions) (*os.File, error) {
 	if o.Rank == 0 {
 		if err := os.MkdirAll(t.file(""), 0o755); err != nil {
 			return nil, err
 		}
+		bypassTrash(ctx, t.top)
 	}
 	for t.rank = o.Rank; t.rank < o.Hosts; t.rank++ {
 		revalidate(o.Dir)

@@ -145,3 +145,14 @@ func TestLaunchNamesTheHostThatFails(t *testing.T) {
 	_, err = LaunchCluster(t.Context(), l)
 	wantErrors(t, []error{err}, "a: the command has ended without a report")
 }
+
+func TestLaunchWaitsForNoAnswer(t *testing.T) {
+	// The leader of a session has no terminal at which it could ask.
+	script := `set -- $(cat /proc/$$/stat); [ $6 = $$ ] && printf 'Host key verification failed.\r\n' >&2; exit 255`
+	l := Launch{Hosts: []string{"a"}, Shell: []string{"sh", "-c", script}, Command: []string{"varve"}, Progress: func(string) {}}
+	_, err := LaunchCluster(t.Context(), l)
+	wantErrors(t, []error{err}, "a: its host key is unknown")
+	l.Shell, l.Wait = []string{"sh", "-c", "sleep 3600; true"}, time.Millisecond
+	_, err = LaunchCluster(t.Context(), l)
+	wantErrors(t, []error{err}, "a: it has not joined")
+}

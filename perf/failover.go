@@ -73,6 +73,7 @@ func Failover(ctx context.Context, o FailoverOptions) (*FailoverRecord, error) {
 		if err := os.MkdirAll(filepath.Join(o.Dir, dir), 0o755); err != nil {
 			return nil, err
 		}
+		bypassTrash(ctx, filepath.Join(o.Dir, dir))
 		wg.Go(func() {
 			part := failoverWorker(ctx, o, w, dir)
 			mu.Lock()

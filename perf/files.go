@@ -157,7 +157,7 @@ type fileWork struct {
 }
 
 func (w *fileWork) run(ctx context.Context, dir string) (err error) {
-	if w.dir, err = os.MkdirTemp(dir, "perf-files"); err != nil {
+	if w.dir, err = scratchDir(ctx, dir, "perf-files"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(w.dir)) }()

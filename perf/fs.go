@@ -17,7 +17,7 @@ import (
 
 // FS measures data on any mounted directory through ordinary system calls.
 func FS(ctx context.Context, o Options) (*Report, error) {
-	dir, err := os.MkdirTemp(o.Dir, "perf-fs")
+	dir, err := scratchDir(ctx, o.Dir, "perf-fs")
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func repeated(ctx context.Context, name string, callers int, d time.Duration, op
 
 // Meta measures metadata on any mounted directory: files files, one thread and then eight.
 func Meta(ctx context.Context, o Options, files int) (*Report, error) {
-	dir, err := os.MkdirTemp(o.Dir, "perf-meta")
+	dir, err := scratchDir(ctx, o.Dir, "perf-meta")
 	if err != nil {
 		return nil, err
 	}

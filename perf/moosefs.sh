@@ -107,6 +107,7 @@ mounter MooseFS "${inside[@]}" mfsmount -H 10.77.0.1
 attach MooseFS "$dir/MooseFS"
 until [ "$("${inside[@]}" ss -Htn state established sport = :9420 | wc -l)" = 3 ]; do sleep 0.2; done
 "${inside[@]}" mfssetgoal -r 2 "$dir/MooseFS" >/dev/null
+"${inside[@]}" mfssettrashtime 0 "$dir/MooseFS" >/dev/null # as 'varve perf' does in Varve
 
 echo "MooseFS $(mfsmaster -v 2>&1 | sed -n 's/.*version: \([^ ]*\).*/\1/p') beside Varve $(bin/varve --version | cut -d' ' -f3)${OPTIONS:+ with $OPTIONS}" >&2
 [ -z "$OLD" ] || echo "Old is $("$OLD" --version)" >&2

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/perf"
@@ -32,5 +33,16 @@ func TestPerfStages(t *testing.T) {
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Error(left, err)
+	}
+}
+
+func TestPerfLeavesNoTrash(t *testing.T) {
+	c := start(t)
+	c.sh("echo text >$M/thesis; sync $M/thesis; rm $M/thesis")
+	c.varve("perf", "meta", "--dir", c.mnt, "--files", "8")
+	c.varve("perf", "fs", "--dir", c.mnt, "--size", "16MiB", "--duration", "10ms", "--no-fio")
+	c.varve("perf", "cluster", "--dir", c.mnt, "--of", "1", "--size", "1MiB", "--part", "files")
+	if list := c.varve("trash", "list", c.mnt); strings.Contains(list, "perf-") || !strings.Contains(list, "thesis") {
+		t.Errorf("the trash has\n%s", list)
 	}
 }

@@ -137,6 +137,6 @@ func (f *clusterFlags) launch(c *cobra.Command) (*perf.Report, error) {
 		command = append(command, "--part="+part)
 	}
 	return perf.LaunchCluster(c.Context(), perf.Launch{
-		Hosts: f.hosts, Shell: strings.Fields(f.ssh), Command: command, Progress: f.Progress,
+		Hosts: f.hosts, Shell: strings.Fields(f.ssh), Command: command, Progress: f.Progress, Wait: f.Wait,
 	})
 }
