@@ -48,3 +48,15 @@ func (t *Target) Quotas(ctx context.Context) (all []wire.QuotaInfo, err error) {
 		}
 	}
 }
+
+// Usage lists what each user (wire.QuotaOfUser) or each group owns in the file system that the Target lies on, with or
+// without a quota. Others than the superuser see themselves and their groups.
+func (t *Target) Usage(ctx context.Context, of string) ([]wire.OwnerUsage, error) {
+	return allParts(func(from uint64) ([]wire.OwnerUsage, uint64, error) {
+		r, err := ask[wire.UsageList](ctx, t.put, wire.AskUsage, wire.UsageArgs{Of: of, From: uint32(from)})
+		if err != nil {
+			return nil, 0, err
+		}
+		return r.Owners, uint64(r.Next), nil
+	})
+}

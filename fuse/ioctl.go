@@ -77,6 +77,7 @@ var toolQuestions = map[string]toolRow{
 	wire.AskSnapPolicy: {answer: aboutSnaps[wire.SnapPolicyArgs], reach: subtree},
 
 	wire.AskSustained:        {answer: (*toolQuestion).sustained, reads: true},
+	wire.AskUsage:            {answer: (*toolQuestion).usage, reads: true},
 	wire.AskListQuotas:       {answer: (*toolQuestion).quotas, reads: true},
 	wire.AskTrashList:        {answer: (*toolQuestion).listTrash, reads: true},
 	wire.AskTrashRestore:     {answer: (*toolQuestion).workOnTrash},

@@ -28,3 +28,14 @@ func (q *toolQuestion) quotas() ([]byte, error) {
 	args.Root = uint64(q.sees.root)
 	return q.ask(args)
 }
+
+// usage lists what the owners have whom the user may see.
+func (q *toolQuestion) usage() ([]byte, error) {
+	q.inform()
+	var args wire.UsageArgs
+	if err := q.read(&args); err != nil {
+		return nil, err
+	}
+	args.User = q.asker()
+	return q.ask(args)
+}

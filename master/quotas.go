@@ -109,3 +109,8 @@ func (l *loop) askListQuotas(q *request, args wire.QuotaListArgs) (*wire.QuotaLi
 	}
 	return l.quota.List(who, &args), nil
 }
+
+// askUsage answers wire.AskUsage.
+func (l *loop) askUsage(q *request, args wire.UsageArgs) (*wire.UsageList, error) {
+	return l.quota.Usage(l.caller(q, args.User), &args)
+}

@@ -245,6 +245,7 @@ var questions = map[string]*row{
 
 	// Quotas.
 	wire.AskGetQuota:   {handler: askFor((*loop).askGetQuota), allow: inspects, confined: confine.OfQuota},
+	wire.AskUsage:      {handler: askFor((*loop).askUsage), allow: inspects, confined: confine.OfMount},
 	wire.AskListQuotas: {handler: askFor((*loop).askListQuotas), allow: inspects, confined: confine.OfMount},
 	wire.AskSetQuota: {
 		handler: askLater((*loop).askSetQuota),

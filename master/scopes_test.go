@@ -194,6 +194,7 @@ var testedElsewhere = map[string]func(*testing.T){
 	"*wire.Release":     TestOutsideInodesArePassedOver,
 	wire.AskSustained:   TestListsEndAtTheRoot,
 	wire.AskClasses:     TestListsEndAtTheRoot,
+	wire.AskUsage:       TestListsEndAtTheRoot,
 	wire.AskListQuotas:  TestListsEndAtTheRoot,
 	wire.AskTrashFiles:  TestTrashOfOthers,
 	wire.AskEditClass:   TestAdminRight,
@@ -503,6 +504,11 @@ func checkListsEndAtTheRoot(t *testing.T, admin bool) {
 		t.Errorf("quotas: %+v", quotas)
 	}
 	guest.fails(asking(wire.AskGetQuota, wire.QuotaArgs{Of: wire.QuotaOfUser, ID: 7}), status.Perm)
+	x.keyed.must(&wire.Make{Parent: x.secret.dir, Name: "of7", What: inode.Dir, Uid: 7}, nil)
+	var usage wire.UsageList
+	if guest.ask(wire.AskUsage, wire.UsageArgs{Of: wire.QuotaOfUser, From: 1}, &usage); len(usage.Owners) != 0 {
+		t.Errorf("usage: %+v", usage)
+	}
 	var removed wire.SustainedReply
 	if guest.ask(wire.AskSustained, wire.SustainedArgs{Root: uint64(inode.Root)}, &removed); len(removed.Files) != 0 {
 		t.Errorf("removed and open: %+v", removed)

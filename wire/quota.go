@@ -90,6 +90,7 @@ const (
 	AskGetQuota   = "getquota"   // QuotaArgs; QuotaInfo, of limits nowhere set, too
 	AskSetQuota   = "setquota"   // QuotaArgs; QuotaInfo, after the change
 	AskListQuotas = "listquotas" // QuotaListArgs; QuotaList
+	AskUsage      = "usage"      // UsageArgs; UsageList
 )
 
 // What a quota is for: QuotaArgs.Of and QuotaInfo.Of.
@@ -140,6 +141,26 @@ type QuotaListArgs struct {
 type QuotaList struct {
 	Quotas []QuotaInfo `json:"quotas"`
 	Next   int         `json:"next,omitempty"`
+}
+
+// UsageArgs asks what users or groups own, from the one with the number From on.
+type UsageArgs struct {
+	Of   string `json:"of"` // QuotaOfUser or QuotaOfGroup
+	From uint32 `json:"from"`
+	User *Asker `json:"user,omitempty"` // who asks; a mount puts it in
+}
+
+// OwnerUsage is what a user or group owns in the whole file system.
+type OwnerUsage struct {
+	Of   string            `json:"of"`
+	ID   uint32            `json:"id"`
+	Used map[string]uint64 `json:"used"`
+}
+
+// UsageList has owners by their numbers. More come when it is asked for those from Next on, unless that is 0.
+type UsageList struct {
+	Owners []OwnerUsage `json:"owners"`
+	Next   uint32       `json:"next,omitempty"`
 }
 
 // QuotaStatus is what Status says of quotas.

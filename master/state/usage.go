@@ -1,6 +1,9 @@
 package state
 
 import (
+	"iter"
+	"maps"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 )
@@ -153,4 +156,12 @@ func (s *State) used(of QuotaOf) inode.Usage {
 		return s.usedBelow(slot)
 	}
 	return inode.Usage{}
+}
+
+// Owners yields the users, or the groups, that own anything, in no order.
+func Owners(s *State, kind QuotaKind) iter.Seq[uint32] {
+	if kind == UserQuota {
+		return maps.Keys(s.quotas.owners.users)
+	}
+	return maps.Keys(s.quotas.owners.groups)
 }

@@ -47,9 +47,7 @@ func (m *Manager) Get(who *access.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo
 	case err != nil:
 	case of.Kind == state.DirQuota:
 		err = who.Inspect(inode.Ino(of.ID))
-	case who.Uid == 0 && !hidesOwners(who):
-	case of.Kind == state.UserQuota && args.ID == who.Uid, of.Kind == state.GroupQuota && who.In(args.ID):
-	default:
+	case !seesOwner(who, of.Kind, args.ID):
 		err = status.Errorf(status.Perm, "only root may see the quota of others")
 	}
 	if err != nil {
@@ -57,6 +55,11 @@ func (m *Manager) Get(who *access.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo
 	}
 	quota, _ := m.st.Quota(of)
 	return m.infoFor(who, &quota), nil
+}
+
+// seesOwner reports whether a caller may see what a user or group has.
+func seesOwner(who *access.Caller, kind state.QuotaKind, id uint32) bool {
+	return who.Uid == 0 && !hidesOwners(who) || kind == state.UserQuota && id == who.Uid || kind == state.GroupQuota && who.In(id)
 }
 
 // hidesOwners reports whether the superuser of a mount must not see what other owners have in the whole cluster.

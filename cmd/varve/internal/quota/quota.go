@@ -34,7 +34,7 @@ path in it. What can be limited: inodes, length (the sizes of files), size (what
 // Command is 'varve quota'.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "quota", Short: "show and set limits of directories, users and groups"}
-	c.AddCommand(getCommand(), setCommand(), removeCommand(), listCommand())
+	c.AddCommand(getCommand(), setCommand(), removeCommand(), listCommand(), usageCommand())
 	return c
 }
 
