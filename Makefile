@@ -30,7 +30,7 @@ FULL    := VARVE_SEED=$(or $(VARVE_SEED),fresh) VARVE_LATENCY=1
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs quick test soak test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins limits sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs quick test soak test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins limits sim scale scale-disk scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -146,6 +146,10 @@ SIZE    ?= 100GiB
 CHUNKS  ?= 1000000
 scale:
 	VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS) $(GOTEST) -count=1 -timeout 0 -v ./test/scale
+
+# The same for a whole disk of 20 TB. No byte of payload is touched, so the store does not check the checksums of writes.
+scale-disk:
+	VARVE_SCALE_SIZE=18.5TB $(GOTEST) -tags giouring,varve_nopayload -count=1 -timeout 0 -v -run TestLargeFiles ./test/scale
 
 # Writes simulated disks of AGED over in four ways, and prints what that costs at each fill. LIVES=hdd/mixed chooses some;
 # VARVE_AGED_SEGMENT=64MiB gives the store the segments of releases up to 0.4.0.

@@ -126,7 +126,7 @@ type Discarder interface {
 // Trimmer is a [File] that can tell an SSD which bytes are not needed.
 type Trimmer interface {
 	// Trim does so for [off, off+n), which reads as before or as zero from then on. Its space stays reserved, unless
-	// the error is syscall.ENOSPC. On a file system it reaches the device if that is mounted with "discard".
+	// the error is syscall.ENOSPC. Of file systems, only ext4 and XFS with the mount option "discard" support it.
 	Trim(off, n int64) error
 }
 

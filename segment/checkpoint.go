@@ -27,6 +27,7 @@ type checkpointer struct {
 	ahead    map[blobs.Place][]byte // the same: maps that it moves
 
 	// Guarded by Store.mu.
+	dirty   bitset // segments whose rows the next one saves
 	taking  bool
 	begun   bool      // one was, since the store was opened
 	urgent  bool      // one is due, whatever has changed
@@ -52,6 +53,7 @@ const (
 	tailMost      = 128     // segments that are opened between two checkpoints
 	seeksMost     = 800     // that a start needs beside those
 	changedHigh   = 1 << 20 // records
+	dirtyHigh     = 1 << 14 // segments
 	retryAfter    = 30 * time.Second
 	compactMost   = 256 << 20 // bytes of maps that one checkpoint moves
 	readAheadMost = 32 << 20  // of those that it reads before it begins
@@ -70,7 +72,7 @@ func (c *checkpointer) due() bool {
 	return c.urgent || c.opened >= min(max(least, len(s.segs)/16), tailMost) ||
 		x.cache.dirty.len > 0 && x.dirtyBytes() > x.cache.budget/2 ||
 		x.changes.records.len+len(x.changes.gone) >= changedHigh ||
-		c.seeks+len(x.changes.regions) >= seeksMost && !now.Before(c.rest)
+		(c.seeks+len(x.changes.regions) >= seeksMost || c.dirty.len >= dirtyHigh) && !now.Before(c.rest)
 }
 
 // crowded reports whether the superblock's list of changed segments is about to overflow, after which a start would look
@@ -229,6 +231,7 @@ func (c *checkpointer) markSparse() []uint32 {
 	if len(sparse) == 0 {
 		return nil
 	}
+	c.markLists(sparse)
 	moving, bytes := make(map[blobs.Place]uint64), 0
 	for n := range x.dir.used.all() {
 		if r := x.dir.at(n); slices.Contains(sparse, r.place.File) {
@@ -253,51 +256,42 @@ func (c *checkpointer) begin(file engine.File, sparse []uint32) *attempt {
 	s := c.s
 	s.mu.Lock()
 	defer s.unlock()
-	x, old := s.index, &s.super.root
-	s.free.setAside(c.resident.segments)
-	p := &snapshot{lsn: s.lsn, changes: x.changes, sparse: sparse, owed: x.changes.records.clone()}
-	for _, imp := range s.imports {
-		p.imports = x.appendImport(p.imports, imp)
-	}
-	a := &attempt{snapshot: p, want: s.frames.accepted(), retired: s.frames.retired, changed: len(old.changed), unused: x.files.Unused(),
-		count: uint32(len(s.segs)), appendable: file != nil && !c.rewrite,
-		pages: pageWriter{file: file, do: c.do, kind: pageDirectory, generation: old.generation, pages: old.pages, off: int64(old.bytes), chain: old.chain}}
-	c.saveSegments(p)
+	x, a := s.index, c.plan(file, sparse)
 	room := int64(0)
 	if a.appendable {
 		if room = file.Size(); c.paced {
 			room -= room / 4 // for the checkpoint of Close
 		}
 	}
-	if a.pages.off+p.size() > room {
+	if a.pages.off+a.snapshot.size() > room {
+		clean := c.cleanRows()
+		a = c.plan(file, sparse)
 		c.last++
-		p.whole, p.owed = true, x.dir.used.clone()
+		a.whole, a.owed, a.clean = true, x.dir.used.clone(), clean
 		a.pages = pageWriter{file: file, do: c.do, kind: pageDirectory, generation: c.last}
-		c.saveSegments(p)
 	}
-	x.snap, x.changes, a.size = p, changes{}, p.size()
+	for i := range a.segments {
+		if v := &a.segments[i]; !v.look { // it is saved until it has come to rest
+			c.dirty.remove(v.n)
+		}
+	}
+	x.snap, x.changes, a.size = a.snapshot, changes{}, a.snapshot.size()
 	c.begun, c.urgent, c.rewrite, c.opened, c.seeks = true, false, false, 0, 0
 	return a
 }
 
-// saveSegments takes the rows of the segment table that a snapshot needs. mu is held.
-func (c *checkpointer) saveSegments(p *snapshot) {
+// plan returns a checkpoint of what has changed until now. mu is held.
+func (c *checkpointer) plan(file engine.File, sparse []uint32) *attempt {
 	s := c.s
-	var spare bitset
-	for _, g := range s.free.spare {
-		spare.add(g.n)
+	x, old := s.index, &s.super.root
+	s.free.setAside(c.resident.segments)
+	p := &snapshot{lsn: s.lsn, changes: x.changes, sparse: sparse, owed: x.changes.records.clone(), segments: c.dirtyRows()}
+	for _, imp := range s.imports {
+		p.imports = x.appendImport(p.imports, imp)
 	}
-	p.segments = p.segments[:0]
-	for _, g := range s.segs {
-		if !g.dirty && !p.whole && !slices.Contains(p.sparse, g.place().File) {
-			continue
-		}
-		v := g.saved(spare.has(g.n))
-		if h := s.index.shares[g.n]; h != nil {
-			v.runs, v.sharers = slices.Clone(h.runs), s.index.sharers(g.n)
-		}
-		p.segments, g.dirty = append(p.segments, v), v.look // it is saved until it has come to rest
-	}
+	return &attempt{snapshot: p, want: s.frames.accepted(), retired: s.frames.retired, changed: len(old.changed), unused: x.files.Unused(),
+		count: uint32(len(s.segs)), appendable: file != nil && !c.rewrite,
+		pages: pageWriter{file: file, do: c.do, kind: pageDirectory, generation: old.generation, pages: old.pages, off: int64(old.bytes), chain: old.chain}}
 }
 
 // write writes the maps and the pages, durably.
@@ -317,6 +311,10 @@ func (c *checkpointer) write(a *attempt) (err error) {
 	w.records = append(append(w.records, savesBegin), a.imports...)
 	for i := 0; i < len(a.changes.gone) && !a.whole && err == nil; i++ {
 		w.records = appendGone(w.records, a.changes.gone[i])
+		err = w.flushFull()
+	}
+	for i := 0; i < len(a.clean) && err == nil; i++ {
+		w.records, a.clean[i] = append(w.records, a.clean[i]...), nil
 		err = w.flushFull()
 	}
 	for i := 0; i < len(a.segments) && err == nil; i++ {
@@ -354,7 +352,7 @@ func (c *checkpointer) writeSegment(a *attempt, g *savedSegment) (err error) {
 			g.chunks, g.list = ids, blobs.Place{}
 		}
 	}
-	if _, few := packList(g.chunks); g.was == wasSealed && !g.bad && (!few || len(g.chunks) > c.resident.ids) {
+	if c.movesList(g) {
 		if g.list, err = c.maps.Append(listKey(g.n), appendIDs(nil, g.chunks)); err != nil {
 			return err
 		}
@@ -437,7 +435,7 @@ func (c *checkpointer) finish(a *attempt, ok bool) {
 		v := &a.segments[i]
 		g := s.segs[v.n]
 		if !ok {
-			g.dirty = true
+			c.dirty.add(g.n)
 		} else if v.moved && g.inLog() && g.lsn == v.lsn {
 			s.relist(g, v.list, nil)
 		}

@@ -219,7 +219,7 @@ func (c *cleaner) release(v victim, err error) {
 			s.frames.retired++
 		}
 		if g.list[0] == listSaved { // the mark may be there, and then the list cannot be made again
-			g.dirty = true
+			s.checkpoints.dirty.add(g.n)
 			s.relist(g, blobs.Place{}, v.ids)
 		}
 		c.spoil(g, err)

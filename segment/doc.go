@@ -48,12 +48,12 @@
 // # Files
 //
 //	the store    store.go identify.go readonly.go manual.go ticker.go metrics.go work.go
-//	operations   write.go read.go readmany.go change.go places.go maprange.go ledger.go import.go repair.go lost.go
+//	operations   write.go read.go readmany.go change.go places.go maprange.go ledger.go import.go repair.go lost.go verify*.go
 //	the format   format.go super.go mark.go seal.go pages.go saved.go legacy.go
 //	the log      log.go frame.go batch.go gather.go
 //	segments     segs.go chunklist.go pool.go free.go spare.go containers.go room.go
 //	the index    index.go directory.go extent.go packed.go cache.go load.go rebuild.go slab.go bitset.go
-//	checkpoints  checkpoint.go snapshot.go
+//	checkpoints  checkpoint.go snapshot.go rows.go
 //	recovery     recover.go start.go restore.go replay.go walk.go spill.go
 //	clones       clone.go share.go reshare.go rehouse.go kin.go
 //	disk time    sched.go readahead.go readcache.go

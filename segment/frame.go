@@ -571,5 +571,5 @@ func sumsFor(off uint32, data []byte, sums []uint32) ([]uint32, bool) {
 	if sums == nil {
 		return chunk.AppendSums(nil, off, data), true
 	}
-	return sums, chunk.Verify(sums, off, data) < 0
+	return sums, !verifyWrites || chunk.Verify(sums, off, data) < 0
 }

@@ -126,6 +126,7 @@ func (s *Store) trimOne() bool {
 			s.mu.Lock()
 		}
 		if g.trimmed = err == nil; g.trimmed {
+			s.checkpoints.dirty.add(g.n)
 			s.stat.trimmed.Inc()
 			return true
 		}

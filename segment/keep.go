@@ -150,9 +150,8 @@ func (s *Store) measure() error {
 			return err
 		}
 		s.mu.Lock()
-		own := uint64(len(s.segs)-s.free.hollow) * uint64(s.segSize)
+		limit = s.owned(total - min(free, total))
 		s.unlock()
-		limit = own
 		if keep := s.leftToHost(total); free > keep {
 			limit += (free - keep) / s.share
 		}
@@ -169,6 +168,14 @@ func (s *Store) measure() error {
 			limit, minSegments, s.segSize)
 	}
 	return nil
+}
+
+// owned is the bytes that the segments have of a file system in which so many are used. Where that reserves nothing, as
+// ZFS, a free segment may be a hole, whose space counts as free already. Segments with data count in full, although it may
+// compress them. mu is held.
+func (s *Store) owned(used uint64) uint64 {
+	bytes := func(segments int) uint64 { return uint64(segments) * uint64(s.segSize) }
+	return min(bytes(len(s.segs)-s.free.hollow), max(used, bytes(len(s.segs)-s.free.len())))
 }
 
 // leftToHost is the bytes of a file system that containers do not take: the files of the index need some, most of all

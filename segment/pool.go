@@ -40,6 +40,14 @@ func (p *freePool) putLast(list []*segment) {
 	}
 }
 
+// putSpare adds free segments to the spare ones.
+func (p *freePool) putSpare(list ...*segment) {
+	for _, g := range list {
+		g.spare = true
+	}
+	p.spare = append(p.spare, list...)
+}
+
 // pick takes a segment to write to: one that was written before for what is synced frame by frame, a new one for a
 // stream. nil: all are lent.
 func (p *freePool) pick(stream bool) *segment {
@@ -70,7 +78,7 @@ func (p *freePool) lend(list *[]*segment, i int) *segment {
 // giveBack ends a loan. The segment goes to a place of a list, or as near to it as there is; nil: to none.
 func (p *freePool) giveBack(g *segment, state segState, list *[]*segment, i int) {
 	p.lent--
-	if g.state = state; list != nil {
+	if g.state, g.spare = state, list == &p.spare; list != nil {
 		*list = slices.Insert(*list, min(i, len(*list)), g)
 	}
 }
@@ -79,7 +87,7 @@ func (p *freePool) giveBack(g *segment, state segState, list *[]*segment, i int)
 func (p *freePool) setAside(most int) {
 	for _, list := range []*[]*segment{&p.blank, &p.written} {
 		if n := len(*list) - most; n > 0 {
-			p.spare = append(p.spare, (*list)[:n]...)
+			p.putSpare((*list)[:n]...)
 			*list = slices.Clone((*list)[n:])
 		}
 	}
@@ -90,6 +98,9 @@ func (p *freePool) takeSpare(most int) []*segment {
 	rest := max(0, len(p.spare)-most)
 	list := slices.Clone(p.spare[rest:])
 	slices.Reverse(list)
+	for _, g := range list {
+		g.spare = false
+	}
 	p.spare, p.announcing, p.trimmedTo = p.spare[:rest], len(list), min(p.trimmedTo, rest)
 	return list
 }
@@ -99,6 +110,6 @@ func (p *freePool) announced(list []*segment, ok bool) {
 	if p.announcing = 0; ok {
 		p.putLast(list)
 	} else {
-		p.spare = append(p.spare, list...)
+		p.putSpare(list...)
 	}
 }

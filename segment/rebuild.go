@@ -61,7 +61,7 @@ func (s *Store) rebuildList(g *segment) error {
 	if len(set) == 0 {
 		return fmt.Errorf("segment %d has no entries", g.n)
 	}
-	g.dirty = true
+	s.checkpoints.dirty.add(g.n)
 	s.relist(g, blobs.Place{}, sortedIDs(set))
 	return nil
 }

@@ -301,7 +301,10 @@ func (r *recovery) listSegments() {
 	s.frames.clock = uint32(len(s.segs))        // what is there counts as one filling of the disk old
 	for _, g := range slices.Backward(s.segs) { // pick takes from the end: fill the first container first
 		believed := r.believed.has(g.n)
-		switch g.dirty = g.dirty || !believed; {
+		if !believed {
+			s.checkpoints.dirty.add(g.n)
+		}
+		switch {
 		case g.state == segSealed:
 			if g.opened() != nil {
 				g.close()
@@ -309,7 +312,7 @@ func (r *recovery) listSegments() {
 			s.picker.note(g)
 		case g.state != segBlank && g.state != segFree:
 		case believed:
-			s.free.spare = append(s.free.spare, g)
+			s.free.putSpare(g)
 		default:
 			s.free.put(g)
 		}

@@ -32,6 +32,9 @@ func (d *restoring) segment(v *savedSegment) {
 	g.state = [...]segState{wasUnknown: segBad, wasBlank: segBlank, wasFree: segFree, wasSealed: segSealed, wasOpen: segOpen}[v.was]
 	g.head, g.begun, g.frames, g.end, g.live = v.head, v.was == wasSealed, v.frames, v.end, v.live
 	g.first, g.last, g.lsn, g.incarnation = v.first, v.last, v.lsn, v.incarnation
+	if g.trimmed = v.was == wasFree && v.frames == framesTrimmed; g.trimmed {
+		g.frames = 0
+	}
 	if g.writing = nil; len(v.chunks) == 0 && v.was != wasSealed {
 		v.chunks = nil
 	}

@@ -230,6 +230,42 @@ func TestTrimLeavesTheMarks(t *testing.T) {
 	}
 }
 
+func TestSegmentIsTrimmedOnce(t *testing.T) {
+	p := newSpindle(t, engine.SSD)
+	p.must(p.Delete(p.halfDead(3)))
+	for p.Keep() {
+	}
+	p.checkpoints.resident.segments = 0
+	p.must(p.checkpoints.take(false))
+	idle(p.Store, p.disk, idleTicks+1)
+	for p.trimOne() {
+	}
+	for _, whole := range []bool{false, true} {
+		p.checkpoints.rewrite = whole
+		p.must(p.checkpoints.take(false))
+		p.reopen()
+		if idle(p.Store, p.disk, idleTicks+1); p.trimOne() || !p.segs[0].trimmed {
+			t.Errorf("a start forgets what was trimmed; new directory: %v", whole)
+		}
+	}
+}
+
+// unreserving is a file system of 1 GiB in which space that was never written counts as free, as in ZFS.
+type unreserving struct{ engine.Disk }
+
+func (unreserving) Space() (total, free uint64, err error) { return 1 << 30, 1 << 30, nil }
+
+func TestUnreservedSpaceCountsOnce(t *testing.T) {
+	p := newSpindle(t, engine.SSD)
+	p.limit, p.Store.disk = 0, unreserving{p.disk}
+	for range 8 {
+		p.must(p.grow())
+	}
+	if p.must(p.measure()); p.maxSegments*int(p.segSize) > 1<<30 {
+		t.Errorf("room for %d segments of %d bytes in 1 GiB", p.maxSegments, p.segSize)
+	}
+}
+
 func TestCleanerFillsSegments(t *testing.T) {
 	p := newSpindle(t, engine.SSD)
 	kept := p.halfDead(4)

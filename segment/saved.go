@@ -95,6 +95,9 @@ const (
 	wasOpen
 )
 
+// framesTrimmed is the count of frames of a free segment that was trimmed. Releases up to 0.5.0 ignore it.
+const framesTrimmed = 1<<32 - 1
+
 // savedSegment is a row of the segment table.
 type savedSegment struct {
 	n                             uint32

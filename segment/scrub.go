@@ -531,7 +531,8 @@ func (sc *scrubber) scrubFree(g *segment) {
 	defer s.unlock()
 	if err != nil {
 		s.free.giveBack(g, segBad, nil, 0)
-		g.retired, g.dirty = true, true
+		g.retired = true
+		s.checkpoints.dirty.add(g.n)
 		s.frames.retired++
 		return
 	}

@@ -54,7 +54,7 @@ type segment struct {
 	begun     bool // its first frame is durable
 	hollow    bool // free, and its space was given back to the host
 	trimmed   bool // free, and the device was told so
-	dirty     bool // the next checkpoint saves it
+	spare     bool // free, and in freePool.spare
 	announced bool // a start looks at it, so that it may be emptied
 }
 
@@ -307,7 +307,8 @@ func (s *Store) freeSegments() int {
 // touched notes that the live bytes of a segment change by cost. mu is held.
 func (s *Store) touched(seg uint32, cost int64) {
 	g := s.segs[seg]
-	g.live, g.dirty = g.live+cost, true
+	g.live += cost
+	s.checkpoints.dirty.add(seg)
 	if cost < 0 {
 		if s.picker.stuck = false; g.state == segSealed || g.state == segBad {
 			s.picker.note(g)
@@ -342,7 +343,8 @@ func (s *Store) addContainer(f engine.File) []*segment {
 	first := len(s.segs)
 	in, rows := &container{f, uint32(first), s.segSize}, make([]segment, s.perFile)
 	for i := range rows {
-		rows[i] = segment{container: in, n: uint32(first + i), dirty: true}
+		rows[i] = segment{container: in, n: uint32(first + i)}
+		s.checkpoints.dirty.add(rows[i].n)
 		s.segs = append(s.segs, &rows[i])
 	}
 	return s.segs[first:]

@@ -13,10 +13,11 @@ import (
 type snapshot struct {
 	lsn      uint64
 	whole    bool
-	changes  changes  // since the checkpoint before
-	sparse   []uint32 // files of maps that are to be emptied
-	segments []savedSegment
-	imports  []byte // their records
+	changes  changes        // since the checkpoint before
+	sparse   []uint32       // files of maps that are to be emptied
+	segments []savedSegment // the dirty ones
+	clean    [][]byte       // of a whole one: the records of the others
+	imports  []byte         // their records
 
 	owed  bitset        // records that are still to be taken
 	next  uint32        // the lowest that may be
@@ -83,6 +84,9 @@ func (p *snapshot) takeSome(x *index) []takenRecord {
 // size is the most bytes that the pages of a snapshot take, before any record is taken.
 func (p *snapshot) size() int64 {
 	n := int64(1 + len(p.imports) + p.owed.len*savedChunkSize + len(p.changes.gone)*savedGoneSize)
+	for _, records := range p.clean {
+		n += int64(len(records))
+	}
 	for i := range p.segments {
 		n += int64(p.segments[i].size())
 	}
@@ -121,17 +125,20 @@ func (g *segment) durablySealed() bool {
 	return (g.state == segSealed || g.state == segCleaning) && g.settled() && !g.unsealed
 }
 
-// saved returns a segment as a checkpoint has it. spare: it is free and not at hand.
-func (g *segment) saved(spare bool) savedSegment {
+// saved returns a segment as a checkpoint has it.
+func (g *segment) saved() savedSegment {
 	v := savedSegment{n: g.n, head: g.head, look: true, frames: g.frames, end: g.end, first: g.first, last: g.last, lsn: g.lsn,
 		incarnation: g.incarnation, live: g.live, list: g.place(), chunks: g.chunks(), bad: g.state == segBad}
 	switch {
 	case g.durablySealed():
 		v.was, v.look = wasSealed, g.state != segSealed || g.announced || g.retired
-	case g.state == segBlank && spare:
+	case g.state == segBlank && g.spare:
 		v.was, v.look = wasBlank, false
-	case g.state == segFree && spare:
-		v.was, v.look = wasFree, false
+	case g.state == segFree && g.spare:
+		v.was, v.look, v.frames = wasFree, false, 0
+		if g.trimmed {
+			v.frames = framesTrimmed
+		}
 	case g.state == segOpen:
 		v.was, v.chunks = wasOpen, sortedIDs(g.set)
 	}

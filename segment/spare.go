@@ -20,7 +20,8 @@ const (
 func (s *Store) announceSegments(list []*segment) error {
 	var numbers []uint32
 	for _, g := range list {
-		g.dirty, numbers = true, append(numbers, g.n)
+		numbers = append(numbers, g.n)
+		s.checkpoints.dirty.add(g.n)
 	}
 	c := &s.checkpoints
 	if c.seeks += lookSeeks * len(list); !c.begun && s.super.root.generation == 0 {

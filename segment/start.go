@@ -60,7 +60,7 @@ func (s *Store) newRecovery(budget int64, offline bool) *recovery {
 		h := &s.frames.heads[i]
 		h.seg, h.seq, h.names, h.durable = nil, 0, nil, mark{seg: noSegment}
 	}
-	s.index = newIndex(s.touched)
+	s.index, s.checkpoints.dirty = newIndex(s.touched), bitset{}
 	s.index.cache.budget = max(budget, s.checkpoints.resident.atStart)
 	return &recovery{s: s, inMemory: offline, final: make(map[chunk.ID]verdict), suspects: make(map[uint32]bool),
 		shares: make(map[uint32]*shares), imports: make(map[uint64]*savedImport)}

@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 	"sync"
-	"unsafe"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -31,6 +31,8 @@ type File struct {
 	fd   int
 	size int64
 	gate engine.Gate
+
+	discards atomic.Bool // its file system was seen to do so
 }
 
 func newFile(d *Dir, name string, fd int, size int64) *File {
@@ -210,35 +212,6 @@ func (f *File) Discard(off, n int64) error {
 			return unix.Fallocate(f.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n)
 		})
 	})
-}
-
-// Trim discards a range of a device. In a file it frees the blocks, which the file system discards, and reserves others.
-// See [engine.Trimmer].
-func (f *File) Trim(off, n int64) error {
-	return f.within(off, n, func(off, n int64) error {
-		var st unix.Stat_t
-		if err := unix.Fstat(f.fd, &st); err != nil {
-			return err
-		}
-		if st.Mode&unix.S_IFMT == unix.S_IFBLK {
-			return discardDevice(f.fd, off, n)
-		}
-		// The first call shows that the space can be reserved again.
-		for _, mode := range []uint32{0, unix.FALLOC_FL_PUNCH_HOLE | unix.FALLOC_FL_KEEP_SIZE, 0} {
-			if err := again(func() error { return unix.Fallocate(f.fd, mode, off, n) }); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-func discardDevice(fd int, off, n int64) error {
-	span := [2]uint64{uint64(off), uint64(n)}
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.BLKDISCARD, uintptr(unsafe.Pointer(&span))); errno != 0 {
-		return errno
-	}
-	return nil
 }
 
 // Close waits for all users to leave and closes the descriptor.

@@ -112,6 +112,9 @@ func pack(to, block []byte) []byte {
 			end++
 		}
 		next := end
+		for next+32 <= words && bytes.Equal(block[4*next:][:128], block[4*next-4:][:128]) {
+			next += 32
+		}
 		for next < words && word(next) == word(end-1) {
 			next++
 		}

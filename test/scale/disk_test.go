@@ -14,7 +14,10 @@ import (
 	"github.com/varvefs/varve/internal/hdd"
 )
 
-const capacity = 20e12 // bytes of the disk
+const (
+	capacity       = 20e12 // bytes of the disk
+	keptContainers = 8
+)
 
 // medium is what outlives a process. A write is on it as soon as it is submitted.
 type medium struct {
@@ -25,13 +28,21 @@ type medium struct {
 	used       int64
 	meter      hdd.Meter
 	indexBytes int64 // written to files other than containers
+
+	containers []*inode
+
+	// The headers and seals of a whole disk would take some 30 GB. So the containers that are made while there are more
+	// than keptContainers, and fewer bytes than this are used, store nothing. Their payload reads as the zeros that it
+	// is; a store that looked for anything else there would report damage.
+	hollowUpTo int64
 }
 
 type inode struct {
-	name  string
-	size  int64
-	place hdd.File
-	table []byte // a blockRef for each block
+	name   string
+	size   int64
+	place  hdd.File
+	table  []byte // a blockRef for each block
+	hollow bool   // see medium.hollowUpTo
 }
 
 func newMedium(t testing.TB) *medium {
@@ -93,9 +104,13 @@ func (d *disk) Create(name string, size int64) (engine.File, error) {
 	case size > capacity-d.used:
 		return nil, fmt.Errorf("create %s: %w", name, syscall.ENOSPC)
 	}
-	n := &inode{name, size, d.meter.Create(size), offHeap(int(size / blockSize * 4))}
+	n := &inode{name, size, d.meter.Create(size), offHeap(int(size / blockSize * 4)), false}
 	d.inodes[name], d.all, d.cached[n] = n, append(d.all, n), true
 	d.used += size
+	if strings.HasPrefix(name, "segments-") {
+		d.containers = append(d.containers, n)
+		n.hollow = len(d.containers) > keptContainers && d.used < d.hollowUpTo
+	}
 	return &file{disk: d, inode: n}, nil
 }
 
@@ -183,7 +198,7 @@ func (f *file) carryOut(op *engine.Op) error {
 		}
 	case engine.Write, engine.WriteSync:
 		d.meter.Write(n.place, op.Off, size)
-		for i := range refs {
+		for i := 0; i < len(refs) && !n.hollow; i++ {
 			d.replace(&refs[i], d.blocks.put(op.Buf[i*blockSize:][:blockSize]))
 		}
 		if !strings.HasPrefix(n.name, "segments-") {
@@ -216,4 +231,11 @@ func (m *medium) replace(old *blockRef, r blockRef) {
 		m.blocks.drop(*old)
 		*old = r
 	}
+}
+
+// besideContainers is the bytes of all other files.
+func (m *medium) besideContainers() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.used - int64(len(m.containers))*m.containers[0].size
 }

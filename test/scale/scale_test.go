@@ -180,6 +180,9 @@ func newServer(t *testing.T, w workload) *server {
 }
 
 func (s *server) measure(writes int) (f figures) {
+	if s.load == largeFiles {
+		s.medium.hollowUpTo = int64(writes)*mib - 4<<30 // a start reads the end of the log
+	}
 	s.start()
 	empty := s.heap()
 	s.stop()
@@ -188,6 +191,7 @@ func (s *server) measure(writes int) (f figures) {
 	s.start()
 	f.fill = s.cost(func() { s.write(writes) })
 	f.stored, f.chunks, f.checkpoints = int64(writes)*int64(s.load.writeSize), int64(s.store.Space().Chunks), s.checkpoints
+	s.t.Logf("%d containers, and %d bytes of other files; space: %+v", len(s.medium.containers), s.medium.besideContainers(), s.store.Space())
 	filled := s.heap()
 	f.stop = s.stop()
 	filled -= s.heap()
