@@ -203,7 +203,7 @@ func TestLimitHoldsBesideAWriter(t *testing.T) {
 	must(t, write(ctx, open(t, c.Client(t), inode.Root, "log"), data, true))
 	n, err := cl.Lookup(ctx, inode.Root, "log")
 	must(t, err)
-	f, err := cl.Open(ctx, n.Attr.Ino, syscall.O_RDONLY)
+	f, err := cl.OpenFile(ctx, n.Attr.Ino, syscall.O_RDONLY)
 	must(t, err)
 	defer f.Close()
 	if !f.BesideWriter() {
