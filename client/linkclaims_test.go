@@ -77,8 +77,10 @@ func TestLinksAreRemovedEarly(t *testing.T) {
 		if i%3 != 0 {
 			continue
 		}
-		if got, want := attr(t, b, files[i]), attr(t, a, files[i]); got != want || got.Nlink != 1 {
-			t.Errorf("file %d: the other mount sees %d links of %d, want 1 of %d", i, got.Nlink, got.Ctime, want.Ctime)
+		got, want := attr(t, b, files[i]), attr(t, a, files[i])
+		want.Gen = got.Gen // the master counts it, and its answer to the removal may be on its way; stat(2) lacks it
+		if got != want || got.Nlink != 1 {
+			t.Errorf("file %d: the other mount sees %+v, want one link and %+v", i, got, want)
 		}
 	}
 }

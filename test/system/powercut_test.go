@@ -25,7 +25,7 @@ var operatorsDay = []string{
 	varve goal set 3 $M/a; varve goal copy $M/a $M/b; varve goal get $M/b; varve class remove cold
 	varve trashtime set 1h $M/a; varve trashtime copy $M/a $M/b; varve trashtime get $M/b
 	varve flags set immutable $M/a; varve flags copy $M/a $M/b; varve flags get $M/b; varve flags clear immutable $M/a $M/b
-	varve quota set --size 1GiB $P; varve quota get $P; varve quota list $M; varve quota remove $P
+	varve quota set --size 1GiB $P; varve quota get $P; varve quota list $M; varve quota usage $M; varve quota remove $P
 	varve clone $P $M/clone; cmp data $M/clone/old; varve rmclone $M/clone
 	varve dirinfo $P; varve fileinfo $P/old; varve filepaths $P/old; varve checkfile $P/old; varve filerepair $P/old
 	varve trash list $P; varve trash restore $P/removed; rm $P/removed; varve trash purge $P/removed`,
