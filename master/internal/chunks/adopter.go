@@ -29,7 +29,6 @@ type Adopter struct {
 
 	search   *search   // nil: none is under way
 	searched occasion  // of the last one
-	complete occasion  // of the last one that has seen all origins
 	failures int       // of the searches on that occasion
 	retry    time.Time // when it is repeated all the same; zero: it has not failed
 	adopted  uint64
@@ -45,7 +44,6 @@ type search struct {
 	lostAt  uint64 // as at and walked, for the lost stripes
 	lostEnd bool
 	failed  bool
-	partial bool // a question about origins was not answered
 	ready   []*successor
 	written map[position]*successor
 	running int // adoptions and questions
@@ -64,7 +62,7 @@ func newAdopter(r *recoder, recovery *Recovery) *Adopter {
 	a := &Adopter{
 		term: r.term, servers: r.orders.servers, orders: r.orders, replicas: r.replicas, recovery: recovery, recoder: r,
 	}
-	r.replicas.searching, recovery.old.ruledOut = a.Searching, a.ruledOut
+	r.replicas.searching = a.Searching
 	return a
 }
 
@@ -97,7 +95,7 @@ func (a *Adopter) wantsSuccessors() bool {
 	}
 	plan := a.replicas.plan
 	counts := plan.Stats()
-	return counts.Riddles > 0 && (counts.Missing+plan.Stripes().Stats().Lost > 0 || a.leaseAwaitsSearch())
+	return counts.Riddles > 0 && counts.Missing+plan.Stripes().Stats().Lost > 0
 }
 
 // censusDone reports whether placement knows the copies of all connected chunkservers.
@@ -121,7 +119,7 @@ func (a *Adopter) tick() {
 	a.search, a.retry = &search{written: map[position]*successor{}, present: a.searched.present}, time.Time{}
 	a.search.walked, a.search.lostEnd = !a.wantsSuccessors(), !a.wantsOldCopies()
 	if old := &a.recovery.old; a.search.walked {
-		old.replaced, a.complete = nil, occasion{}
+		old.replaced = nil
 	} else if old.replaced == nil {
 		old.replaced = map[chunk.ID]bool{}
 	}
@@ -204,9 +202,6 @@ func (a *Adopter) ask() {
 		for _, id := range slices.Sorted(maps.Keys(found)) {
 			a.noteLeased(found[id])
 			a.consider(found[id])
-		}
-		if s.partial = s.partial || failed != nil; s.walked && !s.partial {
-			a.complete = a.searched
 		}
 	})
 	sent := group.Add()

@@ -17,7 +17,8 @@ func (c *cluster) leasedFile() (inode.Ino, wire.ChunkLoc) {
 	return ino, loc
 }
 
-// A chunk that was leased in the backup and never written is a hole, but only if no chunkserver can have a successor.
+// A chunk that was leased in the backup and has no copy is missing, not a hole: the master cannot tell an unwritten one
+// from one that was synced, and whose copies were deleted since.
 func TestRestoreOfAnUnwrittenChunk(t *testing.T) {
 	for _, x := range []struct{ unknown, unanswered bool }{{false, false}, {true, false}, {true, true}} {
 		c := originCluster(t, 3, "2", "2")
@@ -33,8 +34,8 @@ func TestRestoreOfAnUnwrittenChunk(t *testing.T) {
 		c.host.closed = true
 		c.Recovery.StartFile(session, ino, false)
 		c.pass(10 * time.Minute)
-		if _, stays := backup.Chunk(loc.Chunk); stays != x.unanswered || c.Recovery.Len() > 0 {
-			t.Errorf("%+v: the chunk stays: %t; %d in recovery", x, stays, c.Recovery.Len())
+		if _, stays := backup.Chunk(loc.Chunk); !stays || c.readable(ino) || c.Recovery.Len() > 0 {
+			t.Errorf("%+v: the chunk stays: %t, is readable: %t; %d in recovery", x, stays, c.readable(ino), c.Recovery.Len())
 		}
 	}
 }

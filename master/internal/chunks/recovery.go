@@ -261,7 +261,7 @@ func (r *Recovery) unwritten(lost *reconcile.Lost) bool {
 func (r *Recovery) mayBeReplaced(id chunk.ID) bool {
 	terms := state.TermsOf(r.host.State())
 	t, coded := r.stripes().Of(id)
-	return terms.KeepsUnknown() && terms.BeforeLeap(id) && (coded && !r.replicas.decodable(&t) || !coded && !r.old.ruledOut(id))
+	return terms.KeepsUnknown() && terms.BeforeLeap(id) && (!coded || !r.replicas.decodable(&t))
 }
 
 // logNote logs what a note says, with an operation that every version knows. The capabilities on the file are revoked,
