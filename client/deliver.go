@@ -10,9 +10,12 @@ import (
 // deliverPatience is how long Deliver waits while nothing gets on: servers may be away.
 const deliverPatience = 2 * time.Second
 
-// patienceToDeliver is deliverPatience, and under a limit the time for which a credential may be paused on top.
+// patienceToDeliver is deliverPatience, and under a limit of writes or operations the time for which a credential may
+// be paused on top.
 func (c *Client) patienceToDeliver() time.Duration {
-	if c.Limited() {
+	c.throttle.mu.Lock()
+	defer c.throttle.mu.Unlock()
+	if r := c.throttle.rates; r.Write > 0 || r.Ops > 0 {
 		return deliverPatience + 10*time.Second
 	}
 	return deliverPatience

@@ -103,7 +103,7 @@ func (c *Client) OutlastLimits(ctx context.Context) (context.Context, context.Ca
 		ended, _ := c.early.progress()
 		c.budget.mu.Lock()
 		defer c.budget.mu.Unlock()
-		return ended + c.budget.answers
+		return ended + c.budget.answers + c.activity.read.Load()
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {

@@ -76,10 +76,11 @@ func joinTeam(ctx context.Context, o ClusterOptions) (*team, context.Context, er
 // takeRank makes this host's file, with the first free rank unless a launcher has chosen one.
 func (t *team) takeRank(ctx context.Context, o ClusterOptions) (*os.File, error) {
 	if o.Rank == 0 {
-		if err := os.MkdirAll(t.file(""), 0o755); err != nil {
-			return nil, err
+		for _, dir := range []string{t.top, t.file("")} {
+			if err := namedScratchDir(ctx, dir); err != nil {
+				return nil, err
+			}
 		}
-		bypassTrash(ctx, t.top)
 	}
 	for t.rank = o.Rank; t.rank < o.Hosts; t.rank++ {
 		revalidate(o.Dir)

@@ -70,10 +70,9 @@ func Failover(ctx context.Context, o FailoverOptions) (*FailoverRecord, error) {
 	var wg sync.WaitGroup
 	for w := range o.Workers {
 		dir := fmt.Sprintf("w%d", w)
-		if err := os.MkdirAll(filepath.Join(o.Dir, dir), 0o755); err != nil {
+		if err := namedScratchDir(ctx, filepath.Join(o.Dir, dir)); err != nil {
 			return nil, err
 		}
-		bypassTrash(ctx, filepath.Join(o.Dir, dir))
 		wg.Go(func() {
 			part := failoverWorker(ctx, o, w, dir)
 			mu.Lock()

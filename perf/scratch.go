@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/status"
@@ -20,14 +21,26 @@ func scratchDir(ctx context.Context, in, prefix string) (string, error) {
 	return dir, err
 }
 
-// bypassTrash gives a directory of a run the trash time 0, if it lies in Varve. Else its files would push those of users
-// out of the trash.
+// namedScratchDir is scratchDir with a fixed name. A directory that exists may be a user's, and keeps its trash time.
+func namedScratchDir(ctx context.Context, dir string) error {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return err
+	}
+	if os.Mkdir(dir, 0o755) == nil {
+		bypassTrash(ctx, dir)
+		return nil
+	}
+	return os.MkdirAll(dir, 0o755) // fails unless it is a directory
+}
+
+// bypassTrash gives a directory that the run has just made the trash time 0, if it lies in Varve. Else its files would
+// push those of users out of the trash.
 func bypassTrash(ctx context.Context, dir string) {
 	t, err := admin.OpenPath(ctx, dir)
 	if err == nil {
 		defer t.Close()
 		var reply *wire.GoalReply
-		reply, err = t.Set(ctx, wire.TreeArgs{GoalArgs: wire.GoalArgs{Recursive: true}, Trash: new(uint32(0))}, nil)
+		reply, err = t.Set(ctx, wire.TreeArgs{Trash: new(uint32(0))}, nil)
 		if err == nil && reply.Denied > 0 {
 			err = status.Perm
 		}

@@ -95,7 +95,8 @@ const (
 	wasOpen
 )
 
-// framesTrimmed is the count of frames of a free segment that was trimmed. Releases up to 0.5.0 ignore it.
+// framesTrimmed is the count of frames of a free segment that was trimmed. Releases up to 0.5.0 read it as a free
+// segment that has had frames.
 const framesTrimmed = 1<<32 - 1
 
 // savedSegment is a row of the segment table.

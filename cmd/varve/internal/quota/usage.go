@@ -32,7 +32,8 @@ func usageCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "usage PATH", Short: short, Args: cobra.ExactArgs(1),
 		Long: output.Sentence(short) + "It counts the whole file system, without trash and snapshots; PATH is any path in it. Root sees all\n" +
-			"owners, unless its credential is for a subdirectory. Others see themselves and their groups. " + target.Help,
+			"owners, unless it is mapped or its credential is for a subdirectory. Others see themselves and their\n" +
+			"groups. " + target.Help,
 		Example: "  varve quota usage --top 10 /mnt/varve",
 	}
 	columns := strings.Join(inode.UsageNames[:], ", ")
