@@ -332,8 +332,9 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 		return busy
 	}
 	homes := families.homes(id, s)
-	grows := p.flow.reason == ForRepair && len(v.bad) == 0 // a bad copy gives its space back
-	allowed := !grows || p.flow.reserve.allows(len(v.valid) == 1 && s.goal() > 2)
+	grows := p.flow.reason == ForRepair && len(v.bad) == 0 && s.flaws()&flawDraining == 0 // else it replaces a copy
+	critical := len(v.valid) == 1 && s.goal() > 2
+	allowed := !grows || p.flow.reserve.allows(critical)
 	if allowed && !heal && len(homes) == 0 && p.join(ref, w, out) {
 		return settled
 	}
@@ -361,7 +362,7 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	}
 	switch {
 	case to != nil && !allowed:
-		p.flow.reserve.withheld = true
+		p.flow.reserve.withhold(critical)
 	case to != nil:
 		p.layout.effort += orderEffort
 		p.launch(ref, w, to, prefer(sources, func(i int) bool { return p.health.reach(to.srv, p.servers[i]) }), out)

@@ -132,14 +132,15 @@ func (sb *siblings) order(now int64, due partSet, out *[]Order) (v verdict, rest
 	if len(chosen) > 0 && p.health.troubled() {
 		sources, free = sb.sources(chosen[0].srv)
 	}
+	critical := sb.urgent() && sb.M > 1
 	replacesBad := func(c choice) bool { return sb.parts[c.part].bad }
 	switch {
 	case q.busy || !free:
 		return busy, false
 	case len(chosen) == 0:
 		return stuck, q.resting
-	case !slices.ContainsFunc(chosen, replacesBad) && !p.flow.reserve.allows(sb.urgent() && sb.M > 1):
-		p.flow.reserve.withheld = true
+	case !slices.ContainsFunc(chosen, replacesBad) && !p.flow.reserve.allows(critical):
+		p.flow.reserve.withhold(critical)
 		return stuck, false
 	}
 	p.flow.reserve.spend(ForRepair, uint64(len(chosen))*uint64(q.size))

@@ -10,6 +10,7 @@ type repairReserve struct {
 	ordered    [2]uint64 // bytes of repairs since the time turned, and in the reportLag before
 	turned     int64
 	withheld   bool // a repair waits for a sweep
+	critical   bool // one of those is of a critical chunk
 	waived     bool // a writer waits for the chunk that is being considered
 }
 
@@ -19,8 +20,8 @@ func (b Background) KeepFree(now int64, keep, free uint64) {
 	if r.keep, r.free = keep, free; now-r.turned >= reportLag {
 		r.ordered, r.turned = [2]uint64{0, r.ordered[0]}, now
 	}
-	if r.withheld && (keep == 0 || r.leaves(keep+keep/16)) { // not a sweep for each file that is removed
-		r.withheld = false
+	if r.withheld && (keep == 0 || r.leaves(r.floor(r.critical)+keep/16)) { // not a sweep for each file that is removed
+		r.withheld, r.critical = keep > 0 && !r.leaves(keep+keep/16), false
 		b.p.startSweep()
 	}
 }
@@ -37,8 +38,21 @@ func (r *repairReserve) spend(reason Reason, bytes uint64) {
 	}
 }
 
-// allows reports whether a repair may take more space. A critical chunk has lost several copies or parts and can lose no
-// more: it may use half of the reserve.
+// floor is what a repair must leave free. A critical chunk has lost several copies or parts and can lose no more: it may
+// use half of the reserve.
+func (r *repairReserve) floor(critical bool) uint64 {
+	if critical {
+		return r.keep / 2
+	}
+	return r.keep
+}
+
+// allows reports whether a repair may take more space.
 func (r *repairReserve) allows(critical bool) bool {
-	return r.keep == 0 || r.waived || r.leaves(r.keep) || critical && r.leaves(r.keep/2)
+	return r.keep == 0 || r.waived || r.leaves(r.floor(critical))
+}
+
+// withhold notes a repair that was not allowed.
+func (r *repairReserve) withhold(critical bool) {
+	r.withheld, r.critical = true, r.critical || critical
 }

@@ -112,3 +112,19 @@ func TestAbsenceEndsBeforeAServerIsUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestAbsentServerWithTheLastCopyIsAwaited(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, _ := c.store()
+	c.server(2).die()
+	c.pass(absenceTime)
+	loc := c.lease(Mount{}, ino)
+	c.server(1).die()
+	c.host.Apply(&state.ServerForget{ID: 1})
+	c.leadAnew()
+	c.host.closed = true
+	c.Recovery.Start(loc.Chunk)
+	if c.pass(absenceTime); c.chunk(loc.Chunk).Lease == 0 {
+		t.Error("the recovery did not wait")
+	}
+}

@@ -150,6 +150,9 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 		Missing: away.mayHold(&info) || lacking > 0, Away: away.count(&info) + lacking,
 		Reassigns: r.host.MastersHave(wire.Reassignment), SetLost: r.replicas.plan.Healing().SetLost(id),
 	}
+	if !info.Fresh && info.Min < info.Version && len(f.Up) == 0 && r.servers.Missing() {
+		f.Missing = true // one that was absent for the whole lease may have the copy from before it
+	}
 	slices.Sort(f.Up)
 	return f, true
 }

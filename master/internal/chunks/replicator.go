@@ -280,7 +280,7 @@ func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
 	}
 	orders, copying := r.replicas.plan.Hasten(r.nanos(), id)
 	r.sendAll(orders)
-	if !copying && !unreplaced {
+	if !copying && !unreplaced && !r.withheld(id) {
 		delete(r.preempted, id)
 		return false
 	}

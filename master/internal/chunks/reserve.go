@@ -34,7 +34,17 @@ type Reserve struct {
 type shortage struct {
 	away, disks int
 	need        uint64 // bytes of the copies and parts that are lacking, about
-	total, free uint64 // of the chunkservers that take copies
+	total, free uint64 // of the disks that take copies
+}
+
+// withSpaceOf adds the disks of a chunkserver that neither drain nor have failed. A slow disk counts like any other.
+func (o shortage) withSpaceOf(s *server) shortage {
+	for i := range s.beat.Disks {
+		if d := &s.beat.Disks[i]; !d.Failed && !s.drains(d) {
+			o.total, o.free = o.total+d.Total, o.free+d.Free
+		}
+	}
+	return o
 }
 
 // room is what a repair may take and still fit.
@@ -107,8 +117,7 @@ func (r *Reserve) measure(need uint64) shortage {
 			}
 		}
 		if s.ready() && !r.servers.draining[s.id] {
-			info := s.space()
-			o.total, o.free = o.total+info.Total, o.free+info.Free
+			o = o.withSpaceOf(s)
 		}
 	}
 	return o

@@ -102,3 +102,28 @@ func TestPausedRepairHoldsUpNoWriter(t *testing.T) {
 	c.pass(time.Second)
 	c.must(r.err)
 }
+
+func TestPausedRepairHoldsUpNoDrain(t *testing.T) {
+	c, files := halfSite(t, "2", 15)
+	c.pass(2 * repairDelay)
+	loc := c.first(files[slices.IndexFunc(files, func(ino inode.Ino) bool { return len(c.first(ino).Replicas) == 1 })])
+	leaving := serversOf(loc)[0]
+	c.drainServer(leaving)
+	c.pass(repairDelay)
+	if !slices.ContainsFunc(c.servers[:5], func(s *fakeServer) bool { return s != c.server(leaving) && s.copies[loc.Chunk] != nil }) {
+		t.Error("the last copy stays on the chunkserver that drains")
+	}
+}
+
+func TestCriticalRepairResumesWithinTheReserve(t *testing.T) {
+	c, _ := halfSite(t, "3", 9)
+	c.pass(2 * repairDelay)
+	before := c.Census.Chunks().Copies
+	for _, s := range c.servers[:5] {
+		s.reg.Disks[0].Free = 150 << 20
+	}
+	c.pass(repairDelay)
+	if made := c.Census.Chunks().Copies - before; made == 0 || c.Reserve.Pause() == "" {
+		t.Errorf("%d copies were made; the pause: %q", made, c.Reserve.Pause())
+	}
+}
