@@ -17,8 +17,8 @@ import (
 const routesEvery = 2 * time.Second
 
 // primaryAddr is the address of the data port in a registration on c. Unless the settings name one, it is that from
-// which a master was first reached, for as long as the host has it. So it is the same for masters in different
-// networks: a standby admits a chunkserver only with the address that the leader has logged.
+// which a master was first reached, for as long as a working interface has it. So it is the same for masters in
+// different networks: a standby admits a chunkserver only with the address that the leader has logged.
 func (s *Server) primaryAddr(c *link.Conn) string {
 	if s.cfg.Advertise != "" {
 		return s.cfg.Advertise
@@ -36,8 +36,12 @@ func (s *Server) primaryAddr(c *link.Conn) string {
 	}
 	own := routes.Listening(bound)
 	s.mu.Lock()
+	last := s.primary
+	s.mu.Unlock()
+	down := last != "" && last != addr && routes.Down(routes.IP(last))
+	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.Contains(own, s.primary) {
+	if !slices.Contains(own, s.primary) || down && s.primary == last {
 		s.primary = addr
 	}
 	return s.primary

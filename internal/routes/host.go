@@ -76,3 +76,21 @@ func Listening(addr string) (list []string) {
 	}
 	return list
 }
+
+// Down reports whether the host has ip only on interfaces that are down or have no carrier. It waits for the kernel.
+func Down(ip netip.Addr) (down bool) {
+	cards, _ := net.Interfaces() // without them none is known to be down
+	for _, card := range cards {
+		addrs, _ := card.Addrs()
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err != nil || p.Addr() != ip {
+				continue
+			}
+			if card.Flags&net.FlagRunning != 0 {
+				return false
+			}
+			down = true
+		}
+	}
+	return down
+}

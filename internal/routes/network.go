@@ -28,10 +28,13 @@ func (n Network) Split(addrs []string) (in, out []string) {
 	return in, out
 }
 
-// Nearest returns the index of the first address that has the longest prefix in common with ip; 0 if none is of its
-// family.
+// nearBits is the shortest common prefix that suggests one network.
+const nearBits = 16
+
+// Nearest returns the index of the first address that has the longest prefix in common with ip; 0 if none has
+// nearBits.
 func Nearest(addrs []string, ip netip.Addr) int {
-	for bits := ip.BitLen(); bits >= 0; bits-- {
+	for bits := ip.BitLen(); bits >= nearBits; bits-- {
 		p := netip.PrefixFrom(ip, bits)
 		if i := slices.IndexFunc(addrs, func(addr string) bool { return p.Contains(IP(addr)) }); i >= 0 {
 			return i

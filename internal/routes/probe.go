@@ -47,6 +47,8 @@ func (t *Table) due(rest time.Duration) []*route {
 		preferred, _ := t.rank(r)
 		astray := func(l leg) bool { return !slices.Contains(preferred, l.addr) }
 		switch {
+		case r.stale && len(r.conns) == 0:
+			r.at, r.fault = "", nil
 		case r.at == "" || time.Since(r.checked) < rest:
 		case r.fault != nil || !slices.Contains(preferred, r.at) || slices.ContainsFunc(r.conns, astray):
 			diverted = append(diverted, r)

@@ -251,3 +251,33 @@ func TestFirstDialWaitsForBusyLeader(t *testing.T) {
 		s.want(t, 1, 1, time.Second)
 	})
 }
+
+func TestBusyOrDeadServerIsDialedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(netip.MustParsePrefix("10.0.0.0/16"))
+		s.want(t, 1, 0, 0)
+		s.set(mute, mute, mute)
+		s.want(t, 1, -1, limit)
+		time.Sleep(lookupAgain)
+		s.cfg.Ask = func(context.Context, wire.Message, wire.Message) error { return status.NotKnown }
+		s.set(refuses, blackHole, blackHole)
+		_, err := s.Dial(t.Context(), wire.Replica{Server: 1, Addr: address(0, 1)}, link.Config{HandshakeTimeout: limit})
+		if status.CodeOf(err) != status.Closed || s.dials.Load() != 3 {
+			t.Errorf("%v after %d dials", err, s.dials.Load())
+		}
+	})
+}
+
+func TestFormerPrimaryAddressIsNotProbed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite()
+		s.set(refuses)
+		s.want(t, 1, 1, 0).Close()
+		if _, err := s.Dial(t.Context(), wire.Replica{Server: 1, Addr: address(1, 1)}, link.Config{}); err != nil {
+			t.Fatal(err)
+		}
+		if due := s.due(0); len(due) > 0 {
+			t.Errorf("%v is probed", due[0].to)
+		}
+	})
+}

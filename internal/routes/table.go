@@ -56,6 +56,7 @@ type route struct {
 	conns   []leg
 	checked time.Time // when at was last changed or probed
 	fault   error     // of the preferred addresses, in a probe that has reached another one
+	stale   bool      // the chunkserver was last dialed under another primary address
 }
 
 // leg is a connection with the address that was dialed.
@@ -92,6 +93,11 @@ func (t *Table) Dial(ctx context.Context, to wire.Replica, cfg link.Config) (*li
 		r.at, r.checked = l.addr, time.Now()
 	}
 	r.conns = append(slices.DeleteFunc(r.conns, leg.ended), l)
+	for known, other := range t.routes {
+		if known.Server == to.Server {
+			other.stale = other != r
+		}
+	}
 	return l.conn, nil
 }
 
@@ -106,7 +112,8 @@ func (t *Table) route(to wire.Replica) (r *route, at string) {
 }
 
 // race dials first, and the other addresses when that fails or TCP gets no answer there. A slow handshake is no reason:
-// a busy server is as busy at each address.
+// a busy server is as busy at each address. Nor is one that times out at the address which has last worked. A server
+// that the leader has lost gets only the first attempt, so that no caller waits for addresses that drop packets.
 func (t *Table) race(ctx context.Context, r *route, first string, cfg link.Config) (leg, error) {
 	var connected atomic.Bool
 	var firstErr error
@@ -125,14 +132,26 @@ func (t *Table) race(ctx context.Context, r *route, first string, cfg link.Confi
 			case <-ctx.Done():
 				return l, ctx.Err()
 			}
+			if _, at := t.route(r.to); at == first && status.CodeOf(firstErr) == status.Timeout {
+				return l, firstErr
+			}
 		}
 		others := slices.DeleteFunc(slices.Concat(t.lookup(ctx, r, true)), func(addr string) bool { return addr == first })
+		if t.isAbsent(r) {
+			return l, status.NotKnown
+		}
 		return t.anyOf(ctx, r, others, cfg)
 	}, leg.close)
 	if err != nil {
 		return l, firstErr
 	}
 	return l, nil
+}
+
+func (t *Table) isAbsent(r *route) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return r.absent
 }
 
 // anyOf connects to the address that answers first.
