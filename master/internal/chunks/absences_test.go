@@ -124,7 +124,7 @@ func TestAbsentServerWithTheLastCopyIsAwaited(t *testing.T) {
 	c.leadAnew()
 	c.host.closed = true
 	c.Recovery.Start(loc.Chunk)
-	if c.pass(absenceTime); c.chunk(loc.Chunk).Lease == 0 {
+	if c.pass(time.Hour); c.chunk(loc.Chunk).Lease == 0 {
 		t.Error("the recovery did not wait")
 	}
 }
