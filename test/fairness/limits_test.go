@@ -182,7 +182,7 @@ func TestLimitLosesNoMappedPages(t *testing.T) {
 	t.Parallel()
 	c, data := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), bytes.Repeat([]byte("12345678"), mib/4)
 	c.limit(t, "write", wire.LeastByteRate)
-	m := c.MountWith(t, rig.MountOptions{Credential: c.file})
+	m := c.MountWith(t, rig.MountOptions{Credential: c.file, Forced: true})
 	f, err := os.Create(m.Dir + "/file")
 	must(t, err)
 	defer f.Close()

@@ -51,7 +51,9 @@ func (r *mountRole) Run(life context.Context, log *slog.Logger, ready func()) er
 		ready()
 		select {
 		case <-life.Done():
-			if err = s.Unmount(); err != nil {
+			if r.Forced {
+				err = s.Abort()
+			} else if err = s.Unmount(); err != nil {
 				err = errors.Join(err, s.Abort())
 			}
 		case <-unmounted:

@@ -64,6 +64,7 @@ type MountOptions struct {
 	Credential string // a file of AddCredential, in place of the cluster key
 	Program    string // of Varve, to serve the mount with a parent and a worker
 	OwnPIDs    bool   // without a Program: in a PID namespace, from which it sees no caller
+	Forced     bool   // Stop takes the mount away from the programs that use it
 }
 
 // MountWith mounts.

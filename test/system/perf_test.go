@@ -39,9 +39,9 @@ func TestPerfStages(t *testing.T) {
 func TestPerfLeavesNoTrash(t *testing.T) {
 	c := start(t)
 	c.sh("echo text >$M/thesis; sync $M/thesis; rm $M/thesis")
-	c.varve("perf", "meta", "--dir", c.mnt, "--files", "8")
-	c.varve("perf", "fs", "--dir", c.mnt, "--size", "16MiB", "--duration", "10ms", "--no-fio")
-	c.varve("perf", "cluster", "--dir", c.mnt, "--of", "1", "--size", "1MiB", "--part", "files")
+	c.sh(program + " perf meta --dir $M --files 8")
+	c.sh(program + " perf fs --dir $M --size 16MiB --duration 10ms --no-fio")
+	c.sh(program + " perf cluster --dir $M --of 1 --size 1MiB --part files")
 	if list := c.varve("trash", "list", c.mnt); strings.Contains(list, "perf-") || !strings.Contains(list, "thesis") {
 		t.Errorf("the trash has\n%s", list)
 	}
