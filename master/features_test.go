@@ -28,7 +28,7 @@ func TestVoterThatStaysOffKeepsItsFeatures(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, nil)
 	c.awaitVoters()
-	c.logger.Close()
+	_ = c.logger.Close()
 	c.logger = nil
 	for _, m := range c.masters {
 		if err := m.Close(); err != nil {

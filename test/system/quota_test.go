@@ -108,7 +108,7 @@ func TestQuotaOfUser(t *testing.T) {
 	c.sh(as + program + " quota list $M | grep -q 'user " + user + " *inodes *5 *- *5 *full'")
 	c.sh("! " + as + program + " quota set --user " + user + " --inodes 50 $M 2> $M/why; grep -q 'only root may' $M/why")
 	c.sh(program + " quota usage --sort inodes --top 2 $M | tail -1 | grep -q 'group " + user + " *5 '") // root has 6
-	c.sh("test $(" + as + program + " quota usage $M | wc -l) = 3") // the head, the user and the group
+	c.sh("test $(" + as + program + " quota usage $M | wc -l) = 3")                                      // the head, the user and the group
 	c.sh(as + "rm $M/a/1; " + as + "touch $M/b/6; ! " + as + "touch $M/b/7")
 }
 
