@@ -9,6 +9,9 @@ import (
 // A delta grows one file before it shrinks another, and what it removes stays until its end. So a mirror needs room for
 // both snapshots meanwhile.
 
+// receiptOverhead is the directory that holds what was removed, and the inode that a link or an extended attribute reserves.
+var receiptOverhead = inode.Usage{inode.UsedInodes: 2}
+
 // lessReceipts takes that room off a use: the limit once more for the quota of a mirror that is receiving, and for a
 // quota above it what the receipt has removed.
 func (m *Manager) lessReceipts(q *state.Quota, used inode.Usage) inode.Usage {
@@ -20,7 +23,7 @@ func (m *Manager) lessReceipts(q *state.Quota, used inode.Usage) inode.Usage {
 	info, _ := mirrors.Get(dir)
 	for what := range used {
 		if limit, _ := q.Most(what, m.host.DeadlineTime()); info.Receipt.Open() {
-			spare[what] = max(spare[what], limit)
+			spare[what] = max(spare[what], limit, limit+receiptOverhead[what]) // the sum may overflow
 		}
 		used[what] -= min(used[what], spare[what])
 	}

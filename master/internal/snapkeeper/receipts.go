@@ -273,7 +273,7 @@ func (m *Mirrors) Receive(q *Request, req *wire.Receive, answer func(inos, small
 		if !m.k.host.MastersHave(wire.Release5) && slices.ContainsFunc(op.Records, func(r delta.Record) bool { return r.Op == delta.Share }) {
 			return nil, status.Errorf(status.Unsupported, "a master is older than 0.5.0, or has not been heard of")
 		}
-		return op, m.host.Reserve(c, q.Dir, m.growth(op))
+		return op, m.reserve(c, op)
 	}, func(res *state.Result, err error) {
 		var small []inode.Ino
 		for i, ino := range res.Inos {
@@ -283,6 +283,17 @@ func (m *Mirrors) Receive(q *Request, req *wire.Receive, answer func(inos, small
 		}
 		m.afterLeases(q.Dir, err, func(err error) { answer(res.Inos, small, err) })
 	})
+}
+
+// reserve shortens a batch until the quotas have room for it: its first records may remove what the later ones replace.
+func (m *Mirrors) reserve(c pipeline.Pending, op *state.Receive) error {
+	for {
+		err := m.host.Reserve(c, op.Root, m.growth(op))
+		if status.CodeOf(err) != status.QuotaExceeded || len(op.Records) < 2 {
+			return err
+		}
+		op.Records, op.Position = op.Records[:len(op.Records)/2], delta.Position{}
+	}
 }
 
 // rewritten lists the inodes that records change and the receiver may have written.
