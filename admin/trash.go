@@ -47,6 +47,7 @@ func (t *Target) trashWork(ctx context.Context, what string, args wire.TrashWork
 		if !r.More {
 			return nil
 		}
+		args.Continues = r.Paused
 		paths := min(r.Done, len(args.Paths))
 		args.Paths, args.Inos = args.Paths[paths:], args.Inos[min(r.Done-paths, len(args.Inos)):]
 	}

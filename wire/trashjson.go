@@ -76,6 +76,8 @@ type TrashWorkArgs struct {
 	Only *TrashChoice `json:"only,omitempty"`
 	// Call is any number that tells this question, with its repetitions for More, from others with the same arguments.
 	Call uint64 `json:"call,omitempty"`
+	// Continues repeats Paused of the last answer. A master that has lost its place then refuses to begin again.
+	Continues bool `json:"continues,omitempty"`
 }
 
 // TrashChoice chooses entries as the fields of TrashListArgs do.
@@ -102,6 +104,8 @@ type TrashWorkReply struct {
 	Left uint64 `json:"left,omitempty"`
 	// Partial is how many directories came back without files that had been given up.
 	Partial uint64 `json:"partial,omitempty"`
+	// Paused says that the work on the next path or inode has begun: see TrashWorkArgs.Continues.
+	Paused bool `json:"paused,omitempty"`
 }
 
 // TrashItem says what became of something that was restored, or why nothing could be done with it.

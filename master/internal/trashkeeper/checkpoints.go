@@ -62,7 +62,7 @@ func (j *job) partIsOver() bool {
 // pause answers, and parks the plan.
 func (j *job) pause() {
 	j.k.plans.park(j.plan, j.key(), j.k.host.Now())
-	if j.reply.More = true; j.linksParts() {
+	if j.reply.More, j.reply.Paused = true, true; j.linksParts() {
 		j.answerAt(state.StagePaused, j.plan.cursor())
 		return
 	}
@@ -97,6 +97,11 @@ func (j *job) resume() {
 			return
 		}
 		j.query.From, j.paused, j.request.Resumable = p.Cursor, true, true
+	} else if j.args.Continues {
+		if j.plan = j.k.plans.resume(j.key()); j.plan == nil {
+			j.abort(pipeline.ErrInterrupted)
+			return
+		}
 	}
 	j.step()
 }

@@ -159,3 +159,28 @@ func TestRepetitionWithoutCheckpoints(t *testing.T) {
 		}
 	}
 }
+
+// A paused restore whose checkpoint was evicted goes on with its parked plan, and fails if that is gone, too.
+func TestEvictedRestoreDoesNotBeginAgain(t *testing.T) {
+	for _, want := range []error{nil, pipeline.ErrInterrupted} {
+		f := newFixture(t, Config{})
+		f.trashVersions()
+		tool, o := f.root(), outcome{}
+		args := &wire.TrashWorkArgs{Ino: uint64(inode.Root), Paths: []string{"top"}, Only: &wire.TrashChoice{Name: "*.c"}, Call: 1}
+		j := &job{k: f.k, restore: true, args: args, answer: func(r *wire.TrashWorkReply, err error) { o = outcome{r, err} }}
+		tool.Request = pipeline.Request{Session: pipelinetest.Session, Seq: 1, Resumable: true}
+		j.start(tool)
+		j.until = time.Time{}
+		args.Continues, o = f.want(&o, nil).Paused, outcome{}
+		for tool.Request.Seq++; tool.Request.Seq < 1100; tool.Request.Seq++ {
+			f.State.Apply(&state.Entry{Op: &state.Nop{}, Checkpoint: &state.Checkpoint{Session: pipelinetest.Session, Seq: tool.Request.Seq}})
+		}
+		if want != nil {
+			f.Depose()
+			f.k.Close()
+			f.k = New(f, f.State, f, f.k.cfg)
+		}
+		f.k.Restore(tool, args, j.answer)
+		f.want(&o, want)
+	}
+}
