@@ -28,7 +28,7 @@ func shownTo(h *gofuse.InHeader, a *inode.Attr) *inode.Attr {
 }
 
 // keepHiddenOwners takes out of a chown(2) what only repeats the owners that shownTo has shown, as cp -p and editors do.
-// The kernel allows that as no change, and it would give the inode to the caller.
+// The kernel allows that as no change, and it would give the inode to the caller, or its owner's inode to another group.
 func (f *fileSystem) keepHiddenOwners(ctx *transport.Request, ino inode.Ino, in *gofuse.SetAttrIn) error {
 	var shown uint32
 	if in.Owner.Uid == in.Caller.Uid {
@@ -42,7 +42,7 @@ func (f *fileSystem) keepHiddenOwners(ctx *transport.Request, ino inode.Ino, in 
 	}
 	return f.use(ctx, in.NodeId, func() error {
 		n, err := f.client.GetAttr(ctx, ino)
-		if err == nil && n.Attr.Extra&inode.NoOwner != 0 && n.Attr.Uid != in.Caller.Uid {
+		if err == nil && n.Attr.Extra&inode.NoOwner != 0 {
 			in.Valid = in.Valid&^shown | gofuse.FATTR_KILL_SUIDGID
 		}
 		return err

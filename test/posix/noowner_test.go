@@ -22,6 +22,8 @@ func TestChownUnderNoOwner(t *testing.T) {
 	look := func() error { return unix.Fstat(int(f.Fd()), new(unix.Stat_t)) }
 	for _, cleared := range []inode.Extra{0, inode.NoOwner} {
 		must(t, other.SetExtra(t.Context(), n.Attr.Ino, inode.NoOwner, 0))
+		must(t, as(1000, 3000, look))
+		must(t, as(1000, 3000, func() error { return f.Chown(1000, 3000) })) // the real owner, who sees his own group
 		must(t, as(2000, 2000, look))
 		must(t, other.SetExtra(t.Context(), n.Attr.Ino, 0, cleared))
 		if err := as(2000, 2000, func() error { return f.Chown(2000, 2000) }); cleared == 0 {
