@@ -19,7 +19,7 @@ func (c *Client) sessionConfig() session.Config {
 	cfg := session.Config{
 		Masters: c.cfg.Masters, Host: c.cfg.Host, Mount: c.cfg.Mount, Path: c.cfg.Path, Timeout: c.cfg.Timeout,
 		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, Paths: masterPaths{c.servers.Health()}, LocksLost: c.locksLost,
-		Rule: sessionOwner{c}.Rule, Opened: c.opened, State: c.state, Summarizer: sessionOwner{c},
+		Rule: sessionOwner{c}.Rule, Opened: c.opened, State: c.state, Summarizer: sessionOwner{c}, InUse: sessionOwner{c}.inUse,
 	}
 	if c.identity != nil {
 		cfg.Credential = c.identity
@@ -29,6 +29,13 @@ func (c *Client) sessionConfig() session.Config {
 
 // sessionOwner is the client as its session sees it: see session.Owner.
 type sessionOwner struct{ c *Client }
+
+// inUse reports whether any inode is more than cached.
+func (o sessionOwner) inUse() bool {
+	active := o.c.table.allActive()
+	unpinAll(active)
+	return len(active) > 0
+}
 
 // Describe tells a master what must outlive the connection.
 func (o sessionOwner) Describe(open *wire.SessionOpen) {

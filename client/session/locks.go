@@ -42,6 +42,13 @@ func (b *lockBook) note(l *wire.Lock) {
 	b.saved.apply(change)
 }
 
+// held reports whether there is any lock.
+func (b *lockBook) held() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.locks.Len() > 0
+}
+
 // answered takes in the master's answer to a request.
 func (b *lockBook) answered(l *wire.Lock, err error) {
 	switch code := status.CodeOf(err); {

@@ -238,9 +238,20 @@ func (s *Session) handshakesWith(addr string) *backoff.Handshakes {
 		s.handshakes = map[string]*backoff.Handshakes{}
 	}
 	if s.handshakes[addr] == nil {
-		s.handshakes[addr] = new(backoff.Handshakes)
+		s.handshakes[addr] = &backoff.Handshakes{AtStake: s.atStake}
 	}
 	return s.handshakes[addr]
+}
+
+// atStake is backoff.Handshakes.AtStake: no leader renews the lease, and there are locks, requests or files in use.
+func (s *Session) atStake() time.Duration {
+	if conn := s.latest.Load(); conn != nil && conn.Err() == nil && s.Left() > s.Lease()/2 {
+		return 0
+	}
+	if s.locks.held() || s.Waiting() > 0 || s.cfg.InUse != nil && s.cfg.InUse() {
+		return s.Lease()
+	}
+	return 0
 }
 
 // next waits for a leader that takes the session; nil: the client is closed or locked out, or End has ended it.

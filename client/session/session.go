@@ -49,6 +49,8 @@ type Config struct {
 	LocksLost func([]wire.HeldLock)
 	// Opened (may be nil) hears each SessionReply last of all, on the read goroutine.
 	Opened func(*wire.SessionReply)
+	// InUse (may be nil) reports whether files are open or being written. Then a reconnect does not back off for long.
+	InUse func() bool
 
 	Summarizer Summarizer // nil: a new leader gets all that Owner.Describe says
 

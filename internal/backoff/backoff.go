@@ -18,13 +18,21 @@ const (
 	firstPause   = time.Second
 	longestPause = 30 * time.Second
 	mostStretch  = 4 // of the time limit
+
+	triesPerLease = 4 // at least, while something is at stake
+	urgentLeases  = 6 // for so many leases a master keeps the locks of a silent mount
+	pauseStep     = 100 * time.Millisecond
 )
 
 // Handshakes paces the attempts to connect to one master. It changes nothing while that is dead, unreachable or quick.
 // The zero value is ready, for one goroutine at a time.
 type Handshakes struct {
-	extra time.Duration // beyond the time limit
-	pause time.Duration // the most before the next attempt
+	// AtStake (may be nil) returns the session's lease while the peer could lose something by staying away, and else 0.
+	AtStake func() time.Duration
+
+	urgent time.Time     // since when pauses are cut short for that
+	extra  time.Duration // beyond the time limit
+	pause  time.Duration // the most before the next attempt
 }
 
 // Dial is link.Dial with a time limit. After a handshake that has timed out, the next one gets more time: to wait in
@@ -41,12 +49,7 @@ func (b *Handshakes) Dial(ctx context.Context, addr string, limit time.Duration,
 }
 
 func (b *Handshakes) attempt(ctx context.Context, limit time.Duration, dial func(context.Context, func()) error) error {
-	if b.pause > 0 {
-		select {
-		case <-time.After(rand.N(b.pause)):
-		case <-ctx.Done():
-		}
-	}
+	b.rest(ctx)
 	ctx, cancel := context.WithTimeout(ctx, limit+b.extra)
 	defer cancel()
 	inTime := func() bool { return true }
@@ -62,11 +65,38 @@ func (b *Handshakes) attempt(ctx context.Context, limit time.Duration, dial func
 	})
 	switch {
 	case err == nil || connected.IsZero() || time.Since(connected) < slow:
-		*b = Handshakes{}
+		*b = Handshakes{AtStake: b.AtStake}
 	case status.CodeOf(err) == status.Timeout:
 		b.extra = min(2*b.extra+limit, (mostStretch-1)*limit)
 	default:
 		b.pause = min(max(2*b.pause, firstPause), longestPause)
 	}
 	return err
+}
+
+// rest pauses for a random share of the bound, which may shrink meanwhile.
+func (b *Handshakes) rest(ctx context.Context) {
+	began, share := time.Now(), rand.Float64()
+	for b.pause > 0 && ctx.Err() == nil && time.Since(began).Seconds() < share*b.bound().Seconds() {
+		select {
+		case <-time.After(pauseStep):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// bound is the longest pause. Peers with something at stake go first. If that has not helped for as long as locks are
+// kept, they are too many themselves, and only long pauses let any of them in.
+func (b *Handshakes) bound() time.Duration {
+	var lease time.Duration
+	if b.AtStake != nil {
+		lease = b.AtStake()
+	}
+	if lease == 0 || b.urgent.IsZero() {
+		b.urgent = time.Now()
+	}
+	if time.Since(b.urgent) < urgentLeases*lease {
+		return min(b.pause, lease/triesPerLease)
+	}
+	return b.pause
 }

@@ -113,3 +113,31 @@ func TestAbsentMasterCausesNoPause(t *testing.T) {
 		}
 	})
 }
+
+// A mount with something at stake never pauses for more than a quarter of its lease, also if that begins in a pause.
+func TestPauseStaysWithinTheLease(t *testing.T) {
+	const lease = 10 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		lost := time.Now().Add(5 * time.Minute)
+		b := Handshakes{AtStake: func() time.Duration {
+			if time.Now().Before(lost) {
+				return 0
+			}
+			return lease
+		}}
+		for time.Since(lost) < (urgentLeases-1)*lease {
+			began := time.Now()
+			_ = b.attempt(t.Context(), limit, func(_ context.Context, connected func()) error {
+				if pause := min(time.Since(began), time.Since(lost)); pause > lease/4 {
+					t.Errorf("it paused for %v", pause)
+				}
+				connected()
+				time.Sleep(slow)
+				return status.Closed
+			})
+		}
+		if time.Sleep(lease); b.bound() != longestPause {
+			t.Error("a storm of such mounts would never end")
+		}
+	})
+}
