@@ -32,6 +32,17 @@ type throttle struct {
 	rates   auth.Rates
 	conn    *link.Conn // on which they have come, and with which they end
 	delays  bool       // the last ones had a limit
+
+	follow func(rate uint64) // see FollowWriteLimit
+}
+
+// FollowWriteLimit has follow called with the write limit in bytes a second, now and whenever it may have changed.
+// 0 is no limit. follow must not call the client.
+func (c *Client) FollowWriteLimit(follow func(rate uint64)) {
+	c.throttle.mu.Lock()
+	defer c.throttle.mu.Unlock()
+	c.throttle.follow = follow
+	follow(c.throttle.rates.Write)
 }
 
 // serveThrottle answers wire.Throttle.
@@ -132,6 +143,9 @@ func (c *Client) resizeBuffers() {
 	c.budget.resize(most.WriteBuffer)
 	c.budget.setWindow(2 * window(r.Write)) // one half fills while the other is made durable
 	c.asyncWindow.Store(window(r.Ops))
+	if follow := c.throttle.follow; follow != nil {
+		follow(r.Write)
+	}
 }
 
 // setWindow bounds dirty data; 0: only the line does.

@@ -263,6 +263,5 @@ func unescapeMount(s string) string {
 // number (the major is 0). No mount option does it, and it decides how many
 // READs are in work for one reader.
 func setReadAhead(minor uint32, kib int) error {
-	path := fmt.Sprintf("/sys/class/bdi/0:%d/read_ahead_kb", minor)
-	return os.WriteFile(path, []byte(strconv.Itoa(kib)), 0)
+	return backingDevice(minor).set("read_ahead_kb", uint64(kib))
 }

@@ -146,6 +146,7 @@ func (s *Server) Connect(c *client.Client) {
 	go s.fs.followSizes()
 	if c.Rule() != nil {
 		s.followRule(c)
+		s.boundDirtyPages(c)
 	}
 }
 

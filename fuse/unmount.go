@@ -103,9 +103,6 @@ func (s *Server) Abort() error {
 // mappedPatience is how long Abort waits for the pages of mappings, unless a limit of the credential holds them back.
 const mappedPatience = 10 * time.Second
 
-// mappedLongest bounds that wait under a limit, where the reads and writes of other programs pass for progress.
-const mappedLongest = time.Hour
-
 // mappable lists the open files whose pages programs may have changed in memory.
 func (f *fileSystem) mappable() map[inode.Ino]*cache.Inode {
 	files := map[inode.Ino]*cache.Inode{}
@@ -129,7 +126,8 @@ func (s *Server) writeMapped() {
 		}
 	default:
 	}
-	ctx, cancel := context.WithTimeout(ctx, mappedLongest)
+	meminfo, _ := os.ReadFile("/proc/meminfo")
+	ctx, cancel := context.WithTimeout(ctx, mappedLongest(string(meminfo)))
 	defer cancel()
 	s.fs.writePages(ctx, s.fs.mappable())
 }

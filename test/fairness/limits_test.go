@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
@@ -181,7 +183,6 @@ func TestLimitLosesNothingAtClose(t *testing.T) {
 func TestLimitLosesNoMappedPages(t *testing.T) {
 	t.Parallel()
 	c, data := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), bytes.Repeat([]byte("12345678"), mib/4)
-	c.limit(t, "write", wire.LeastByteRate)
 	m := c.MountWith(t, rig.MountOptions{Credential: c.file, Forced: true})
 	f, err := os.Create(m.Dir + "/file")
 	must(t, err)
@@ -191,8 +192,33 @@ func TestLimitLosesNoMappedPages(t *testing.T) {
 	must(t, err)
 	defer syscall.Munmap(pages)
 	copy(pages, data)
+	c.limit(t, "write", wire.LeastByteRate) // only now, or the stores would have waited for it
 	m.Stop()
 	must(t, expect(t.Context(), open(t, c.Client(t), inode.Root, "file"), data))
+}
+
+// The kernel keeps no more dirty pages than a limit lets a mount write during a shutdown, and as many as before without it.
+func TestLimitBoundsMappedPages(t *testing.T) {
+	t.Parallel()
+	c := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true})
+	var st unix.Stat_t
+	must(t, unix.Stat(c.MountWith(t, rig.MountOptions{Credential: c.file}).Dir, &st))
+	setting := fmt.Sprintf("/sys/class/bdi/0:%d/max_ratio_fine", unix.Minor(st.Dev))
+	if err := unix.Access(setting, unix.W_OK); err != nil {
+		t.Skip("it needs root and Linux 6.2:", err)
+	}
+	for _, rate := range []uint64{wire.LeastByteRate, 0} {
+		c.limit(t, "write", rate)
+		for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+			text, err := os.ReadFile(setting)
+			if must(t, err); (string(text) == "10000\n") == (rate == 0) {
+				break
+			}
+			if time.Since(began) > time.Minute {
+				t.Fatalf("under the limit %d the mount's share of dirty pages is %s", rate, text)
+			}
+		}
+	}
 }
 
 // The end of a file that is being written comes from its writer, past the chunkservers.
