@@ -168,7 +168,7 @@ func (m *Manager) Tick() {
 	m.Capacity.tick()
 	m.ClassCensus.tick(m.Census)
 	m.Health.update()
-	m.Reserve.tick(m.Moves)
+	m.Reserve.tick(m.repairNeed)
 	m.Replicator.checkSharing()
 	m.Replicator.dispatch(stepsPerTick)
 	m.Replicator.trimmer.tick()

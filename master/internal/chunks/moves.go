@@ -24,8 +24,7 @@ var obstacles = map[placement.Obstacle]string{
 // repair waits for. It is cheap enough for every second.
 func (m *Manager) Moves() (all [placement.Reasons]wire.MoveStatus) {
 	plan := m.Replicas.plan
-	root, _ := m.term.host.State().Counters(inode.Root)
-	mean := min(float64(root.Size)/float64(max(root.Chunks, 1)), meanStored(plan, m.term.host.State()))
+	mean := m.meanCopy()
 	stripes, meanPart := plan.Stripes().Stats(), m.ClassCensus.meanPart
 	for reason := range placement.Reasons {
 		s, speed := &all[reason], m.Replicator.Speed(reason)
@@ -57,6 +56,26 @@ func (m *Manager) Moves() (all [placement.Reasons]wire.MoveStatus) {
 		}
 	}
 	return all
+}
+
+// meanCopy estimates the bytes of a copy.
+func (m *Manager) meanCopy() float64 {
+	st := m.term.host.State()
+	root, _ := st.Counters(inode.Root)
+	return min(float64(root.Size)/float64(max(root.Chunks, 1)), meanStored(m.Replicas.plan, st))
+}
+
+// repairNeed estimates the bytes that repair adds to so many chunkservers, each of which takes one copy of a chunk.
+func (m *Manager) repairNeed(servers int) uint64 {
+	plan, copies := m.Replicas.plan, uint64(0)
+	for goal, row := range plan.Matrix() {
+		for valid, n := range row {
+			if of := class.Of(uint8(goal)); of.Need(valid).Repairable() && valid < servers {
+				copies += n * uint64(min(of.Shortfall(valid), servers-valid))
+			}
+		}
+	}
+	return uint64(float64(copies)*m.meanCopy() + float64(plan.Stripes().Stats().Lacking)*m.ClassCensus.meanPart)
 }
 
 // meanStored is the mean of the bytes that chunkservers store for a copy, which is less than its size if it shares some.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/units"
-	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -72,14 +71,14 @@ func (r *Reserve) Pause() string {
 }
 
 // tick hands the reserve to placement. There is none while a master could not log the operator's overrule.
-func (r *Reserve) tick(moves func() [placement.Reasons]wire.MoveStatus) {
+func (r *Reserve) tick(need func(servers int) uint64) {
 	now := r.host.Now()
 	if now.Sub(r.checked) < r.cfg.Beat/4 {
 		return
 	}
 	r.checked, r.shortage = now, shortage{}
 	if r.lacking() && !state.RepairReserveOff(r.host.State()) && r.host.MastersHave(wire.Release6) {
-		r.shortage = r.measure(moves()[placement.ForRepair].Bytes)
+		r.shortage = r.measure(need(r.servers.count((*server).ready)))
 	}
 	keep := r.shortage.reserve()
 	r.disks.plan.Background().KeepFree(r.nanos(), keep, r.shortage.free)

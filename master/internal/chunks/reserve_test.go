@@ -127,3 +127,21 @@ func TestCriticalRepairResumesWithinTheReserve(t *testing.T) {
 		t.Errorf("%d copies were made; the pause: %q", made, c.Reserve.Pause())
 	}
 }
+
+// Two chunkservers are left for chunks that want four copies. The copies that they can take fit.
+func TestReserveCountsNoCopiesWithoutAServer(t *testing.T) {
+	c := codingCluster(t, 4, "", "4")
+	for range 4 {
+		c.written(60 << 20)
+	}
+	for i, s := range c.servers {
+		if s.reg.Disks[0].Total, s.reg.Disks[0].Free = 4000<<20, 600<<20; i >= 2 {
+			s.die()
+		}
+	}
+	clear(c.server(2).copies)
+	c.leadAnew()
+	if c.pass(2 * repairDelay); len(c.server(2).copies) != 4 || c.Reserve.shortage.reserve() != 0 {
+		t.Errorf("%d copies were made; %v", len(c.server(2).copies), c.Reserve.shortage)
+	}
+}
