@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -36,6 +37,13 @@ func TestRestoreOfAnUnwrittenChunk(t *testing.T) {
 		c.pass(10 * time.Minute)
 		if _, stays := backup.Chunk(loc.Chunk); !stays || c.readable(ino) || c.Recovery.Len() > 0 {
 			t.Errorf("%+v: the chunk stays: %t, is readable: %t; %d in recovery", x, stays, c.readable(ino), c.Recovery.Len())
+		}
+		if x.unanswered {
+			continue
+		}
+		r, err := await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, pipeline.Request{}, done) })
+		if err != nil || r.Erased != 1 || len(c.Replicas.Locate(Mount{}, ino, 0, 1)) != 0 {
+			t.Errorf("%+v: varve filerepair leaves no hole: %+v, %v", x, r, err)
 		}
 	}
 }
