@@ -261,10 +261,10 @@ func (n *node) leaseFor(ctx context.Context, index uint32) (*writeback.Chunk, er
 		return w, nil
 	}
 	w.Occupy()
-	losses := d.Losses()
+	losses, last := d.Losses(), w.WriteSet()
 	n.mu.Unlock()
 	var reply wire.LeaseReply
-	err := n.c.ses.Do(ctx, &wire.Lease{Ino: n.ino, First: index, Count: 1}, &reply, nil)
+	err := n.c.ses.Do(ctx, &wire.Lease{Ino: n.ino, First: index, Count: 1, Last: last}, &reply, nil)
 	n.mu.Lock()
 	if err == nil && !n.dead && losses == d.Losses() {
 		w.Offered(reply.Chunks)

@@ -41,7 +41,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			return nil, err
 		}
 		place = new(chunks.Placed)
-		have, err := l.chunks.Leases.Prepare(waitingChange{c}, m.Ino, m.First, m.Count)
+		have, err := l.chunks.Leases.Prepare(waitingChange{c}, m)
 		if err == nil && c.s.confined() {
 			err = l.chunks.Leases.Trim(waitingChange{c}, m.Ino, m.First, m.Count, trimmed)
 		}

@@ -240,6 +240,8 @@ type Lease struct {
 	// Refused is a bound token for the lease on chunk First that a chunkserver has not taken, or empty. A new leader
 	// learns from it where the mount writes.
 	Refused string
+	// Last is the mount's last lease on chunk First, or nil. With the feature Release6.
+	Last *WriteSet
 }
 
 func (*Lease) Kind() Kind { return KindLease }
@@ -251,6 +253,7 @@ func (m *Lease) Fields(c *codec.Codec) {
 	if has(c, Credentials) {
 		c.Str(&m.Refused, maxToken)
 	}
+	writeSet(c, &m.Last)
 }
 
 // LeaseReply: one location a chunk, at the new version. When Valid is less than
@@ -284,6 +287,8 @@ type LeaseFail struct {
 	// Durable: the replicas had bytes that the mount cannot send again, so no chunkserver without a copy can take their
 	// place. With the feature Healing.
 	Durable bool
+	// Last describes the lease, or is nil. With the feature Release6.
+	Last *WriteSet
 }
 
 func (*LeaseFail) Kind() Kind { return KindLeaseFail }
@@ -300,6 +305,7 @@ func (m *LeaseFail) Fields(c *codec.Codec) {
 	if has(c, Healing) {
 		c.Bool(&m.Durable)
 	}
+	writeSet(c, &m.Last)
 }
 
 // Commit tells the master what a mount did under W, for many files at once.

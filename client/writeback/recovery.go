@@ -117,6 +117,18 @@ func (w *Chunk) whole() bool {
 	return w.fresh && w.use < solid && len(w.sent) > 0 && !w.torn && w.loc.Chunk != w.f.forgot[w.index]
 }
 
+// WriteSet describes the last lease of the chunk for a new leader; nil: it has had none.
+func (w *Chunk) WriteSet() *wire.WriteSet {
+	if len(w.loc.Replicas) == 0 {
+		return nil
+	}
+	set := &wire.WriteSet{Chunk: w.loc.Chunk, Version: w.loc.Version, Resends: w.whole() || !w.fresh && w.use < solid}
+	for _, r := range w.loc.Replicas {
+		set.Servers = append(set.Servers, r.Server)
+	}
+	return set
+}
+
 // forgetUse is called before the chunk forgets how far it was written. The master may grant a lease that has not ended
 // once more, and then the chunk looks as fresh as one that has no bytes.
 func (w *Chunk) forgetUse() {

@@ -97,7 +97,7 @@ func (f *Inode) leaseEarly(w *writeback.Chunk) {
 		return
 	}
 	w.Occupy()
-	req, losses := &wire.Lease{Ino: f.ino, First: w.Index(), Count: 1}, d.Losses()
+	req, losses := &wire.Lease{Ino: f.ino, First: w.Index(), Count: 1, Last: w.WriteSet()}, d.Losses()
 	started := f.m.Host.Go(func() {
 		var reply wire.LeaseReply
 		err := f.m.Host.Call(f.m.Life, req, &reply, nil)

@@ -45,7 +45,8 @@ func (f *Inode) askLease(w *writeback.Chunk, s *writeback.Step) {
 		return
 	}
 	var reply wire.LeaseReply
-	err := f.call(f.m.Life, &wire.Lease{Ino: f.ino, First: w.Index(), Count: 1, Refused: string(s.Loc.Token)}, &reply, nil)
+	req := &wire.Lease{Ino: f.ino, First: w.Index(), Count: 1, Refused: string(s.Loc.Token), Last: w.WriteSet()}
+	err := f.call(f.m.Life, req, &reply, nil)
 	if !f.over() {
 		w.Granted(f.m.Host.Now(), s, reply.Chunks, err)
 	}
@@ -56,7 +57,7 @@ func (f *Inode) dropReplicas(w *writeback.Chunk, s *writeback.Step) {
 	var reply wire.LeaseReply
 	err := f.call(f.m.Life, &wire.LeaseFail{
 		Ino: f.ino, Index: w.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed,
-		Refill: s.Whole, Durable: s.Durable,
+		Refill: s.Whole, Durable: s.Durable, Last: w.WriteSet(),
 	}, &reply, nil)
 	if !f.over() {
 		w.Dropped(f.m.Host.Now(), s, reply.Chunks, err)

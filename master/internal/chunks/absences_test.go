@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -126,5 +127,60 @@ func TestAbsentServerWithTheLastCopyIsAwaited(t *testing.T) {
 	c.Recovery.Start(loc.Chunk)
 	if c.pass(time.Hour); c.chunk(loc.Chunk).Lease == 0 {
 		t.Error("the recovery did not wait")
+	}
+}
+
+// A chunkserver dies together with the leader. The writer goes on with the other member of its set, but not with a copy
+// that may lack its writes.
+func TestServerThatDiesWithTheLeader(t *testing.T) {
+	for name, x := range map[string]struct {
+		written bool
+		change  func(*wire.WriteSet)
+		goesOn  bool
+	}{
+		"both were written":      {true, func(s *wire.WriteSet) { s.Resends = false }, true},
+		"the other is unwritten": {false, func(*wire.WriteSet) {}, true},
+		"the other is no member": {false, func(s *wire.WriteSet) { s.Servers = []chunk.Server{1} }, false},
+		"the other was set back": {false, func(s *wire.WriteSet) { s.Resends = false }, false},
+		"the set is outdated":    {false, func(s *wire.WriteSet) { s.Version-- }, false},
+	} {
+		for _, renews := range []bool{false, true} {
+			c := newCluster(t, 2)
+			ino, _ := c.store()
+			loc := c.lease(Mount{}, ino)
+			last := &wire.WriteSet{Chunk: loc.Chunk, Version: loc.Version, Servers: serversOf(loc), Resends: true}
+			if x.change(last); x.written {
+				c.write(loc)
+			}
+			c.server(1).die()
+			c.leadAnew()
+			r := &leaseRequest{c: c, ino: ino, last: last, patience: c.host.Now().Add(serverWait)}
+			if renews {
+				r.Retry()
+				c.pass(absenceTime)
+			} else {
+				m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: []chunk.Server{1}, Last: last}
+				_, r.err = await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, Mount{}, m, done) })
+			}
+			if raised := c.server(2).copies[loc.Chunk].version > loc.Version; raised != x.goesOn || (r.err == nil) != x.goesOn {
+				t.Errorf("%s, renewal %t: raised %t: %v", name, renews, raised, r.err)
+			}
+		}
+	}
+}
+
+// A new chunk of which no copy is there is placed anew if its writer has all its bytes.
+func TestNewChunkOnAServerThatDiesWithTheLeader(t *testing.T) {
+	for _, resends := range []bool{false, true} {
+		c := newCluster(t, 2)
+		ino, loc := c.create()
+		c.server(1).die()
+		c.leadAnew()
+		last := &wire.WriteSet{Chunk: loc.Chunk, Version: loc.Version, Servers: serversOf(loc), Resends: resends}
+		r := &leaseRequest{c: c, ino: ino, last: last, patience: c.host.Now().Add(serverWait)}
+		r.Retry()
+		if c.pass(serverWait + time.Second); (r.err == nil) != resends {
+			t.Errorf("the writer resends: %t: %v", resends, r.err)
+		}
 	}
 }

@@ -237,6 +237,7 @@ func serversOf(loc wire.ChunkLoc) (list []chunk.Server) {
 
 // leaseRequest is a Change that calls Leases.Prepare for the first chunk of a file until that no longer waits.
 type leaseRequest struct {
+	last     *wire.WriteSet
 	c        *cluster
 	ino      inode.Ino
 	index    uint32
@@ -253,7 +254,10 @@ func (c *cluster) prepare(ino inode.Ino) *leaseRequest {
 	return r
 }
 
-func (r *leaseRequest) Retry()              { r.have, r.err = r.c.Leases.Prepare(r, r.ino, r.index, 1) }
+func (r *leaseRequest) Retry() {
+	r.have, r.err = r.c.Leases.Prepare(r, &wire.Lease{Ino: r.ino, First: r.index, Count: 1, Last: r.last})
+}
+
 func (r *leaseRequest) Abort(err error)     { r.err = err }
 func (r *leaseRequest) Session() uint64     { return session }
 func (r *leaseRequest) Patience() time.Time { return r.patience }

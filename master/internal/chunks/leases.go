@@ -43,9 +43,9 @@ type Existing struct {
 // Prepare checks whether the existing chunks of a range can be leased now. It returns wait.ErrWaiting if c waits: until
 // a dead writer's chunk is recovered, a shared one is cloned, a copy is back or made, the set of a lease is known, or a
 // conversion is over.
-func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Existing, err error) {
-	session := c.Session()
-	l.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
+func (l *Leases) Prepare(c Change, m *wire.Lease) (have Existing, err error) {
+	session, ino := c.Session(), m.Ino
+	l.host.State().FileChunks(ino, m.First, m.Count, func(k state.ChunkSlot) bool {
 		have.All++
 		switch {
 		case k.Lease == session && l.recovery.Has(k.ID):
@@ -54,7 +54,7 @@ func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Exi
 			err = wait.ErrWaiting
 		case k.Lease == session:
 			have.Leased++
-			err = l.renewable(c, k.ID)
+			err = l.renewable(c, k.ID, m.Last)
 		case k.Lease != 0 && !l.patient(c):
 			err = status.Errorf(status.NoServers, "chunk %v: the copies that a dead writer has left cannot be had", k.ID)
 		case k.Lease != 0, l.recovery.mayAdopt(&k):
@@ -126,14 +126,14 @@ func (l *Leases) unshareBare(c Change, at position) error {
 // renewable makes c wait until the set of a lease is known. A master that began to lead while the lease was open does
 // not know it, and a copy that was away at the grant looks like a member. So the version is raised where the writer's
 // last writes are, and nowhere else. There are none under a lease that is unused: see Repeated.
-func (l *Leases) renewable(c Change, id chunk.ID) error {
+func (l *Leases) renewable(c Change, id chunk.ID, last *wire.WriteSet) error {
 	if err := l.versions.busy(id); err != nil || len(l.replicas.plan.LeaseSet(id)) > 0 {
 		return err
 	}
 	k, _ := l.host.State().Chunk(id)
 	placeable := l.versions.isUnused(&k) && (k.Fresh || len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino))
-	if placeable || !l.servers.absentees().mayHold(&k) || !l.servers.Await(c) {
-		l.versions.raise(&wire.LeaseFail{Chunk: id}, func(err error) {
+	if placeable || !l.servers.absentees().mayHold(&k) || !l.awaitSet(c, &k, last) {
+		l.versions.raise(&wire.LeaseFail{Chunk: id, Last: last}, func(err error) {
 			if now, _ := l.host.State().Chunk(id); now.Lease != k.Lease {
 				err = nil // it has ended meanwhile: c gets another
 			}
@@ -141,6 +141,20 @@ func (l *Leases) renewable(c Change, id chunk.ID) error {
 		})
 	}
 	return wait.ErrWaiting
+}
+
+// awaitSet is Servers.Await for the set of a lease. If one member is there, the others get only the first heartbeats of
+// the term, in which those that are alive report.
+func (l *Leases) awaitSet(c Change, k *state.ChunkInfo, last *wire.WriteSet) bool {
+	if len(membersAmong(l.replicas.likely(k.ID), k, last)) == 0 {
+		return l.servers.Await(c)
+	}
+	until := l.begun.Add(settleBeats * l.cfg.Beat)
+	if !l.host.Now().Before(until) {
+		return false
+	}
+	l.host.Waits().UntilDeadline(wait.For(wait.ServerBack), int64(until.Sub(l.cfg.Start)), c.Retry)
+	return true
 }
 
 // Repeated is told that a session has sent the request again for which it got the lease on one chunk. So it has never

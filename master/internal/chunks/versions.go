@@ -1,6 +1,8 @@
 package chunks
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/reconcile"
@@ -60,6 +62,19 @@ func (v *versions) isUnused(c *state.ChunkInfo) bool {
 	return c.Lease != 0 && v.unused[c.ID] == c.Version
 }
 
+// describes reports whether a writer's set, which may be nil, is that of the present lease of a chunk.
+func describes(set *wire.WriteSet, c *state.ChunkInfo) bool {
+	return set != nil && set.Chunk == c.ID && set.Version == c.Version
+}
+
+// membersAmong picks the chunkservers that are in the set of a chunk's lease, by the word of its writer.
+func membersAmong(servers []chunk.Server, c *state.ChunkInfo, set *wire.WriteSet) []chunk.Server {
+	if !describes(set, c) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(servers), func(s chunk.Server) bool { return !slices.Contains(set.Servers, s) })
+}
+
 // raise raises the copies of a leased chunk, except those that have failed its writer, and calls done.
 func (v *versions) raise(m *wire.LeaseFail, done func(error)) {
 	id := m.Chunk
@@ -77,8 +92,12 @@ func (v *versions) raise(m *wire.LeaseFail, done func(error)) {
 		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), m.Failed, v.host.Epoch())
 		r.Blind, r.Next = v.servers.absentees().mayHold(&info) || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1)
 		r.Refill, r.Durable = m.Refill, m.Durable
+		resends := describes(m.Last, &info) && m.Last.Resends && len(v.replicas.plan.LeaseSet(id)) == 0
 		// Right after a change of the leader its copies are most likely about to be reported.
-		r.Unused = v.isUnused(&info) || r.Refills(&info) && v.host.Now().Sub(v.begun) >= v.cfg.ServerWait
+		r.Unused = v.isUnused(&info) || info.Fresh && (m.Refill || resends) && v.host.Now().Sub(v.begun) >= v.cfg.ServerWait
+		if members := membersAmong(r.Ask, &info, m.Last); resends && !info.Fresh && len(members) > 0 {
+			r.Ask, r.Unused = members, true // a member that the writer has not reached has missed no acknowledged write
+		}
 		v.attempt(r, func(err error) {
 			if err != nil {
 				v.tried[id] = r.Next
