@@ -6,7 +6,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -66,38 +65,6 @@ func DialWith(ctx context.Context, masters []string, keys *auth.Keyring) (*Clien
 	}
 }
 
-// dialRound tries all masters once, also those it hears of on the way. It
-// returns the leader, or else the first one that answers.
-func dialRound(ctx context.Context, masters *[]string, keys *auth.Keyring) (first *Client, leads bool, err error) {
-	var errs []error
-	for i := 0; i < len(*masters); i++ {
-		c, err := dialOne(ctx, (*masters)[i], keys)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		if c.who.Leads {
-			if first != nil {
-				first.Close()
-			}
-			return c, true, nil
-		}
-		for _, addr := range c.who.Masters {
-			if !slices.Contains(*masters, addr) && len(*masters) < maxCandidates {
-				*masters = append(*masters, addr)
-			}
-		}
-		if first == nil {
-			first = c
-		} else {
-			c.Close()
-		}
-	}
-	if first != nil {
-		return first, false, nil
-	}
-	return nil, false, errors.Join(errs...)
-}
 
 func dialOne(ctx context.Context, addr string, keys *auth.Keyring) (*Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
