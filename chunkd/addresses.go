@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/varvefs/varve/internal/routes"
@@ -57,10 +58,24 @@ func (s *Server) addresses() []string {
 func (c *Config) announced(listening []string) []string {
 	private, public := routes.Network(c.ClusterNetwork).Split(listening)
 	if c.Advertise != "" || len(c.Addresses) > 0 {
-		public = slices.Clone(c.Addresses)
+		public = slices.DeleteFunc(slices.Clone(c.Addresses), func(a string) bool { return slices.Contains(private, a) })
 	}
 	private = private[:min(len(private), wire.MaxAddresses/2)]
 	return append(public[:min(len(public), wire.MaxAddresses-len(private))], private...)
+}
+
+// checkAddresses checks Config.Addresses. A mistake would show only on the day when the primary address fails.
+func checkAddresses(list []string) error {
+	if most := wire.MaxAddresses / 2; len(list) > most {
+		return fmt.Errorf("chunkd.addresses has %d addresses; list at most %d", len(list), most)
+	}
+	for _, addr := range list {
+		host, _, _ := net.SplitHostPort(addr)
+		if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && strings.Trim(host, "0123456789.") == "" {
+			return fmt.Errorf("chunkd.addresses: no peer can connect to %q; list addresses or names of this host", addr)
+		}
+	}
+	return nil
 }
 
 // checkNetwork is the health check of the cluster network.

@@ -106,3 +106,13 @@ func TestEachHeartbeatHasTheAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckAddresses(t *testing.T) {
+	for addr, good := range map[string]bool{
+		"192.0.2.1:1": true, "[fe80::1%eth0]:1": true, "1st.example:1": true, "192.0.2.313:1": false, "0.0.0.0:1": false, "[::]:1": false,
+	} {
+		if err := checkAddresses([]string{addr}); (err == nil) != good {
+			t.Errorf("%s: %v", addr, err)
+		}
+	}
+}

@@ -13,7 +13,6 @@ import (
 	"github.com/varvefs/varve/internal/auth"
 
 	"github.com/varvefs/varve/link"
-	"github.com/varvefs/varve/wire"
 )
 
 // Config is what a chunkserver is told at start.
@@ -113,8 +112,8 @@ func (c Config) withDefaults() (Config, error) {
 	if err := checkRack(c.Rack); err != nil {
 		return c, err
 	}
-	if most := wire.MaxAddresses / 2; len(c.Addresses) > most {
-		return c, fmt.Errorf("chunkd.addresses has %d addresses; list at most %d", len(c.Addresses), most)
+	if err := checkAddresses(c.Addresses); err != nil {
+		return c, err
 	}
 	if len(c.Key) == 0 && c.Keys == nil {
 		return c, errors.New("no cluster key")

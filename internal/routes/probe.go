@@ -125,5 +125,5 @@ func (t *Table) Fault() error {
 	if first == nil {
 		return nil
 	}
-	return fmt.Errorf("it falls back to %s: %w", first.at, first.fault)
+	return fmt.Errorf("%w; it uses %s instead", first.fault, first.at)
 }
