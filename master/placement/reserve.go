@@ -29,6 +29,14 @@ func (b Background) KeepFree(now int64, keep, free uint64) {
 // Withheld reports whether KeepFree keeps a chunk from its repair.
 func (b Background) Withheld() bool { return b.p.flow.reserve.withheld }
 
+// Unreported is how many bytes of recent repairs the free space may not show yet; 0 while KeepFree keeps nothing.
+func (b Background) Unreported() uint64 {
+	if r := &b.p.flow.reserve; r.keep > 0 {
+		return r.ordered[0] + r.ordered[1]
+	}
+	return 0
+}
+
 func (r *repairReserve) leaves(bytes uint64) bool { return r.free > bytes+r.ordered[0]+r.ordered[1] }
 
 // spend notes the bytes of an order.

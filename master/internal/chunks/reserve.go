@@ -78,7 +78,7 @@ func (r *Reserve) tick(need func(servers int) uint64) {
 	}
 	r.checked, r.shortage = now, shortage{}
 	if r.lacking() && !state.RepairReserveOff(r.host.State()) && r.host.MastersHave(wire.Release6) {
-		r.shortage = r.measure(need(r.servers.count((*server).ready)))
+		r.shortage = r.measure(need(r.servers.count((*server).ready)) + r.disks.plan.Background().Unreported())
 	}
 	keep := r.shortage.reserve()
 	r.disks.plan.Background().KeepFree(r.nanos(), keep, r.shortage.free)

@@ -94,6 +94,17 @@ func TestRepairUsesTheSpaceAboveItsReserve(t *testing.T) {
 	}
 }
 
+// A new copy lowers the need at once, but the free space only with a later heartbeat.
+func TestFastRepairKeepsItsReserve(t *testing.T) {
+	c, _ := halfSite(t, "2", 38)
+	c.pass(time.Second)
+	before := c.Census.Chunks().Copies
+	c.pass(repairDelay)
+	if made := c.Census.Chunks().Copies - before; made != 15 || c.Reserve.Pause() == "" {
+		t.Errorf("%d copies of 60 MiB were made in 900 MiB; the pause: %q", made, c.Reserve.Pause())
+	}
+}
+
 func TestPausedRepairHoldsUpNoWriter(t *testing.T) {
 	c, files := halfSite(t, "2", 15)
 	c.term.cfg.MinCopies = 2
