@@ -1,6 +1,9 @@
 package placement
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // Rebalancing works in rounds. A round takes the use of all servers when their reports are up to date, and from then on
 // keeps its own account of what it moves (balance_round.go): reports come late, and to follow them would move too much.
@@ -141,6 +144,9 @@ func (b *balancer) obstacle(now int64) Obstacle {
 	}
 	if b.p.flow.urgentWork() {
 		return UrgentWork
+	}
+	if slices.ContainsFunc(b.p.servers, func(srv *server) bool { return len(srv.inquiry.chunks) > 0 }) {
+		return UrgentWork // it is not known yet which servers lose their excess copies
 	}
 	return NoObstacle
 }

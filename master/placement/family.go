@@ -55,6 +55,9 @@ type Families struct {
 	byChunk map[chunk.ID]*family
 	byAge   []*family
 	last    uint64 // id
+
+	inquiring bool         // see Inquire
+	answered  chunk.Server // during Answered; else 0
 }
 
 // FamiliesOf returns that part.

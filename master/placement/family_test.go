@@ -218,3 +218,32 @@ func TestExcessCopiesLeaveAFamilyTogether(t *testing.T) {
 		}
 	}
 }
+
+// Each chunk has two copies too many, and more chunks wait than an inquiry takes.
+func TestEachServerIsAskedBeforeItLosesACopy(t *testing.T) {
+	const chunks = 2 * inquiryMost
+	c := newRepairCase(3, 4, chunk.Size)
+	fs := FamiliesOf(c.Placement)
+	fs.Inquire(true)
+	c.add(chunks, 1, 1, 2, 3)
+	asked, deleted, orders := map[chunk.Server][]chunk.ID{}, 0, c.start()
+	for range 50 {
+		for _, o := range orders {
+			for _, k := range o.Deletes {
+				if deleted++; !slices.Contains(asked[o.Server], k.Chunk) {
+					t.Fatalf("server %v was not asked about %v", o.Server, k.Chunk)
+				}
+			}
+			c.Done(second, o.ID, status.OK)
+		}
+		for _, q := range fs.Questions() {
+			q.Chunks = q.Chunks[:min(len(q.Chunks), 200)]
+			asked[q.Server] = append(asked[q.Server], q.Chunks...)
+			fs.Answered(second, q)
+		}
+		orders = c.Next(second)
+	}
+	if deleted != 2*chunks {
+		t.Errorf("%d copies are deleted", deleted)
+	}
+}

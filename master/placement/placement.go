@@ -337,6 +337,7 @@ func (p *Placement) Stats() Stats {
 			st.Copies += s.copies[s.seat&1]
 		}
 		st.Deleting += uint64(len(s.doomed) + s.dooming)
+		st.Queued += uint64(len(s.inquiry.chunks))
 	}
 	st.Replicating = uint64(p.Copying())
 	for i := range p.queues {

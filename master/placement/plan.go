@@ -262,8 +262,7 @@ func (p *Placement) arrange(now int64, ref uint32, v *survey, w *Want, out *[]Or
 			return verdict
 		}
 	}
-	p.doomExcess(ref, v)
-	return settled
+	return p.doomExcess(ref, v)
 }
 
 // move orders the move that takes most faults from a chunk: to another disk of the same server if that is as good and

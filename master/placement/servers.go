@@ -43,7 +43,8 @@ type server struct {
 
 	in, out  traffic
 	verifies int
-	deletes  int    // Delete orders in flight
+	deletes  int // Delete orders in flight
+	inquiry  inquiry
 	doomed   []Copy // copies to be deleted, not yet ordered
 	dooming  int    // copies in Delete orders in flight
 }

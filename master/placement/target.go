@@ -159,7 +159,7 @@ func (pol *policy) localMove(held []site, goal int) (which int, to *spot, least 
 
 // doomExcess has the valid copies deleted that are too many. Those stay that have the best rank together; among equals
 // those go that lie beside the fewest of the chunk's family, and then those on the fullest servers.
-func (p *Placement) doomExcess(ref uint32, v *survey) {
+func (p *Placement) doomExcess(ref uint32, v *survey) verdict {
 	s := p.table.at(ref)
 	var fullness [maxCopies]uint64
 	for k, c := range v.valid {
@@ -167,6 +167,9 @@ func (p *Placement) doomExcess(ref uint32, v *survey) {
 	}
 	p.flow.families.weighExcess(p.table.id(ref), v.valid, fullness[:])
 	_, excess := p.layout.policyIn(s).best(v.held, int(s.goal()), fullness[:])
+	if verdict, waits := p.flow.families.inquire(p.table.id(ref), v, excess); waits {
+		return verdict
+	}
 	for k, c := range v.valid {
 		if excess>>k&1 != 0 {
 			p.doom(ref, p.table.copyAt(s, p.seatOf(s, c.server())))
@@ -175,6 +178,7 @@ func (p *Placement) doomExcess(ref uint32, v *survey) {
 	p.count(s, s.goal(), s.goal())
 	p.layout.review(s)
 	p.witness(ref)
+	return settled
 }
 
 // betters reports whether a valid copy that is about to be deleted is better than one of those that stay, or may be.

@@ -44,6 +44,15 @@ func (r *Replicator) withdraw(
 	batch []placement.Order, source chunk.Server, found [][]wire.Relative, left []chunk.ID,
 ) []placement.Order {
 	families := placement.FamiliesOf(r.replicas.plan)
+	r.learn(source, found)
+	return slices.DeleteFunc(batch, func(o placement.Order) bool {
+		return families.Withdraw(r.nanos(), o.ID) || slices.Contains(left, o.Chunk) && families.TakeBack(r.nanos(), o.ID)
+	})
+}
+
+// learn tells placement of the families on a chunkserver.
+func (r *Replicator) learn(source chunk.Server, found [][]wire.Relative) {
+	families := placement.FamiliesOf(r.replicas.plan)
 	for _, kin := range found {
 		members := make([]placement.Member, len(kin))
 		for i, k := range kin {
@@ -52,9 +61,21 @@ func (r *Replicator) withdraw(
 		families.Learn(r.nanos(), source, members)
 	}
 	r.refillSoon()
-	return slices.DeleteFunc(batch, func(o placement.Order) bool {
-		return families.Withdraw(r.nanos(), o.ID) || slices.Contains(left, o.Chunk) && families.TakeBack(r.nanos(), o.ID)
-	})
+}
+
+// askAboutExcess asks chunkservers what the copies share that they are to lose. Without an answer fullness decides.
+func (r *Replicator) askAboutExcess() {
+	families := placement.FamiliesOf(r.replicas.plan)
+	for _, q := range families.Questions() {
+		reply := new(wire.KinReply)
+		r.orders.send(q.Server, kinLimit, &wire.FindKin{Epoch: r.host.Epoch(), Chunks: q.Chunks}, reply, func(err error) {
+			if err == nil && int(reply.Left) < len(q.Chunks) {
+				r.learn(q.Server, reply.Families)
+				q.Chunks = q.Chunks[:len(q.Chunks)-int(reply.Left)]
+			}
+			r.sendAll(families.Answered(r.nanos(), q))
+		})
+	}
 }
 
 // basesOf returns the kin that the target of an order has. It leaves out those that were freed or written while the
@@ -88,4 +109,5 @@ func (r *Replicator) familiesOf(batch []placement.Order) (families [][]wire.Copy
 // checkSharing notes whether all chunkservers keep bytes shared. Another one would be sent far more than is estimated.
 func (r *Replicator) checkSharing() {
 	r.sharing = r.servers.count(func(s *server) bool { return s.connected() && !s.conn.Features().Has(wire.Families) }) == 0
+	placement.FamiliesOf(r.replicas.plan).Inquire(r.sharing)
 }

@@ -114,3 +114,43 @@ func TestChunksThatTheSourceHasNotComeToAreAskedAgain(t *testing.T) {
 		t.Errorf("%d copies in the end", len(c.server(3).copies))
 	}
 }
+
+// surplusVersion has two versions of a chunk on two chunkservers, and one of them also on the third, which it returns.
+// The master knows of no family, and would delete the copy of the first chunkserver.
+func surplusVersion(t *testing.T, late wire.Kind) (*cluster, *fakeServer) {
+	c := codingCluster(t, 2, "", "2")
+	ino := c.written(fileSize)
+	c.share(ino)
+	c.overwrite(ino, 1)
+	third, id := c.addServer(), c.first(ino).Chunk
+	surplus := *c.server(1).copies[id]
+	third.copies[id] = &surplus
+	for _, s := range c.servers {
+		s.more, s.late = s.more|wire.Families, late
+	}
+	third.join()
+	c.pass(time.Second)
+	return c, third
+}
+
+func TestSurplusCopyGoesWhereItHasNoKin(t *testing.T) {
+	c, third := surplusVersion(t, 0)
+	c.pass(5 * time.Second)
+	if c.wantStored(4); len(third.copies) > 0 {
+		t.Error("the shared bytes stay on three chunkservers")
+	}
+}
+
+func TestSurplusCopyGoesWithoutAnAnswer(t *testing.T) {
+	c, _ := surplusVersion(t, wire.KindFindKin)
+	c.pass(10 * time.Second)
+	c.wantStored(4)
+}
+
+func TestSurplusCopyStaysIfAnotherIsLostBeforeTheAnswer(t *testing.T) {
+	c, third := surplusVersion(t, wire.KindFindKin)
+	third.die()
+	if c.pass(10 * time.Second); c.ordered(wire.KindFindKin) == 0 || c.ordered(wire.KindDelete) > 0 {
+		t.Errorf("%d deletes after %d questions", c.ordered(wire.KindDelete), c.ordered(wire.KindFindKin))
+	}
+}

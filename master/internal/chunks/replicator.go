@@ -102,6 +102,7 @@ func (r *Replicator) sendAll(orders []placement.Order) {
 			r.sendChecked(batch)
 		}
 	}
+	r.askAboutExcess()
 }
 
 // sendCopies sends what is left of a batch.
