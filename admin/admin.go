@@ -65,7 +65,6 @@ func DialWith(ctx context.Context, masters []string, keys *auth.Keyring) (*Clien
 	}
 }
 
-
 func dialOne(ctx context.Context, addr string, keys *auth.Keyring) (*Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -32,9 +32,10 @@ type sessionOwner struct{ c *Client }
 
 // inUse reports whether any inode is more than cached.
 func (o sessionOwner) inUse() bool {
-	active := o.c.table.allActive()
-	unpinAll(active)
-	return len(active) > 0
+	active := &o.c.table.active
+	active.mu.Lock()
+	defer active.mu.Unlock()
+	return len(active.inos) > 0
 }
 
 // Describe tells a master what must outlive the connection.

@@ -101,7 +101,7 @@ type File struct {
 	stranded bool                 // W was lost with unwritten data
 	blind    bool                 // and what others have done since cannot be told
 	unlocked bool                 // and so was an advisory lock on the file
-	forgot   map[uint32]chunk.ID  // by index: the fresh chunk whose use was forgotten under an open lease: see forgetUse
+	forgot   map[uint32]chunk.ID  // by index: the chunk whose use was forgotten under an open lease: see forgetUse
 	losses   int                  // how often W was lost
 	left     map[uint32]leftChunk // chunks of lost leases that hold the only bytes of what is not committed
 	found    []wire.Note          // under lost leases, or of a Commit: the master may have taken one of them for true

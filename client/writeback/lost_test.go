@@ -386,3 +386,17 @@ func TestYieldedChunkIsNotRetained(t *testing.T) {
 		t.Errorf("it retains %+v", f.retained)
 	}
 }
+
+// The master may grant an open lease once more. The writes that were synced under it cannot be sent again.
+func TestWriteSetOfAForgottenLease(t *testing.T) {
+	f, w := leased(100)
+	loc := w.Loc()
+	w.fresh = false
+	syncNoted(t, f, w, wire.Note{Size: 100, Mtime: 5})
+	f.forgetChunk(0)
+	w = f.Use(2, 0)
+	w.Lease(loc)
+	if w.fresh = false; w.WriteSet().Resends {
+		t.Error("the mount offers to send again what it no longer has")
+	}
+}

@@ -114,7 +114,12 @@ func (w *Chunk) backOff() Step {
 // whole says whether sent has every byte that a replica was ever given, so that resend makes a complete copy on a
 // chunkserver that has none.
 func (w *Chunk) whole() bool {
-	return w.fresh && w.use < solid && len(w.sent) > 0 && !w.torn && w.loc.Chunk != w.f.forgot[w.index]
+	return w.fresh && len(w.sent) > 0 && w.canResend()
+}
+
+// canResend says whether sent has every write of the lease.
+func (w *Chunk) canResend() bool {
+	return w.use < solid && !w.torn && w.loc.Chunk != w.f.forgot[w.index]
 }
 
 // WriteSet describes the last lease of the chunk for a new leader; nil: it has had none.
@@ -122,7 +127,7 @@ func (w *Chunk) WriteSet() *wire.WriteSet {
 	if len(w.loc.Replicas) == 0 {
 		return nil
 	}
-	set := &wire.WriteSet{Chunk: w.loc.Chunk, Version: w.loc.Version, Resends: w.whole() || !w.fresh && w.use < solid}
+	set := &wire.WriteSet{Chunk: w.loc.Chunk, Version: w.loc.Version, Resends: w.whole() || !w.fresh && w.canResend()}
 	for _, r := range w.loc.Replicas {
 		set.Servers = append(set.Servers, r.Server)
 	}
@@ -132,7 +137,11 @@ func (w *Chunk) WriteSet() *wire.WriteSet {
 // forgetUse is called before the chunk forgets how far it was written. The master may grant a lease that has not ended
 // once more, and then the chunk looks as fresh as one that has no bytes.
 func (w *Chunk) forgetUse() {
-	if !w.fresh || w.use < begun {
+	if w.use < begun {
+		return
+	}
+	if w.loc.Chunk == 0 { // the lease has ended
+		delete(w.f.forgot, w.index)
 		return
 	}
 	if w.f.forgot == nil {

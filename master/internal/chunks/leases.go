@@ -143,10 +143,10 @@ func (l *Leases) renewable(c Change, id chunk.ID, last *wire.WriteSet) error {
 	return wait.ErrWaiting
 }
 
-// awaitSet is Servers.Await for the set of a lease. If one member is there, the others get only the first heartbeats of
-// the term, in which those that are alive report.
+// awaitSet is Servers.Await for the set of a lease. If enough members are there, the others get only the first heartbeats
+// of the term, in which those that are alive report. That is tried once, since each failure uses up a version.
 func (l *Leases) awaitSet(c Change, k *state.ChunkInfo, last *wire.WriteSet) bool {
-	if len(membersAmong(l.replicas.likely(k.ID), k, last)) == 0 {
+	if len(membersAmong(l.replicas.likely(k.ID), k, last)) < l.writeQuorum(k.Ino) || l.versions.tried[k.ID] != 0 {
 		return l.servers.Await(c)
 	}
 	until := l.begun.Add(settleBeats * l.cfg.Beat)

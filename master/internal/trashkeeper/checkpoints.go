@@ -62,7 +62,7 @@ func (j *job) partIsOver() bool {
 // pause answers, and parks the plan.
 func (j *job) pause() {
 	j.k.plans.park(j.plan, j.key(), j.k.host.Now())
-	if j.reply.More, j.reply.Paused = true, true; j.linksParts() {
+	if j.reply.More, j.reply.Paused = true, j.linksParts(); j.reply.Paused {
 		j.answerAt(state.StagePaused, j.plan.cursor())
 		return
 	}
