@@ -29,15 +29,23 @@ const (
 type throttle struct {
 	mu      sync.Mutex
 	machine limits.Limits
-	rates   auth.Rates
-	conn    *link.Conn // on which they have come, and with which they end
-	delays  bool       // the last ones had a limit
+	rates   auth.Rates // the last that a master has announced
+	conn    *link.Conn // on which they have come; nil: it has ended
 
 	follow func(rate uint64) // see FollowWriteLimit
 }
 
+// forBuffers are the rates that bound the buffers. There are none between two connections, so that the buffers bridge a
+// failover. mu is held.
+func (t *throttle) forBuffers() auth.Rates {
+	if t.conn == nil {
+		return auth.Rates{}
+	}
+	return t.rates
+}
+
 // FollowWriteLimit has follow called with the write limit in bytes a second, now and whenever it may have changed.
-// 0 is no limit. follow must not call the client.
+// 0 is no limit. A limit outlasts the connection to the master. follow must not call the client.
 func (c *Client) FollowWriteLimit(follow func(rate uint64)) {
 	c.throttle.mu.Lock()
 	defer c.throttle.mu.Unlock()
@@ -57,8 +65,10 @@ func (c *Client) serveThrottle(r *link.Request) {
 	t, conn := &c.throttle, r.Conn()
 	t.mu.Lock()
 	first := t.conn != conn
-	t.rates, t.conn, t.delays = m.Rates, conn, m.Rates != auth.Rates{}
-	c.resizeBuffers()
+	t.rates, t.conn = m.Rates, conn
+	if c.resizeBuffers(); t.follow != nil {
+		t.follow(m.Rates.Write)
+	}
 	t.mu.Unlock()
 	if !c.spawn(func() {
 		c.shrinkBuffers(m.Rates)
@@ -91,7 +101,7 @@ func (c *Client) unthrottleAfter(conn *link.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.conn == conn {
-		t.rates, t.conn = auth.Rates{}, nil
+		t.conn = nil
 		c.resizeBuffers()
 	}
 }
@@ -100,25 +110,26 @@ func (c *Client) unthrottleAfter(conn *link.Conn) {
 func (c *Client) Limited() bool {
 	c.throttle.mu.Lock()
 	defer c.throttle.mu.Unlock()
-	return c.throttle.delays
+	return c.throttle.rates != auth.Rates{}
 }
 
-// OutlastLimits returns a context that ends with ctx. While the client is Limited, a deadline of ctx ends it only when
-// nothing gets on any more: a limit must not cost accepted writes. That goes for a limit of reads, too, since the kernel
-// writes the pages of a file only when those before them have been read.
+// OutlastLimits returns a context that ends with ctx. If the client is Limited, now or at the deadline of ctx, that
+// deadline ends it only when nothing gets on any more: a limit must not cost accepted writes. That goes for a limit of
+// reads, too, since the kernel writes the pages of a file only when those before them have been read.
 func (c *Client) OutlastLimits(ctx context.Context) (context.Context, context.CancelFunc) {
-	if !c.Limited() {
-		return ctx, func() {}
-	}
+	limited := c.Limited()
 	progress := func() uint64 {
 		ended, _ := c.early.progress()
 		c.budget.mu.Lock()
 		defer c.budget.mu.Unlock()
 		return ended + c.budget.answers + c.activity.read.Load()
 	}
-	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		defer cancel()
+		defer cancel(context.Cause(ctx))
+		if !limited && !c.Limited() {
+			return
+		}
 		last, moved := progress(), time.Now()
 		for ctx.Err() == context.DeadlineExceeded && c.ses.Alive() && time.Since(moved) < stalledAfter &&
 			c.sleep(longer, time.Second) {
@@ -127,12 +138,12 @@ func (c *Client) OutlastLimits(ctx context.Context) (context.Context, context.Ca
 			}
 		}
 	})
-	return longer, func() { stop(); cancel() }
+	return longer, func() { stop(); cancel(nil) }
 }
 
 // resizeBuffers applies the limits of the machine and of the credential. throttle.mu is held.
 func (c *Client) resizeBuffers() {
-	most, r := c.throttle.machine, c.throttle.rates
+	most, r := c.throttle.machine, c.throttle.forBuffers()
 	window := func(rate uint64) int64 { return int64(min(rate/throttledParts+min(rate, 1), 1<<50)) }
 	if r.Read > 0 {
 		ahead := max(window(r.Read), 2*blockSize)
@@ -143,9 +154,6 @@ func (c *Client) resizeBuffers() {
 	c.budget.resize(most.WriteBuffer)
 	c.budget.setWindow(2 * window(r.Write)) // one half fills while the other is made durable
 	c.asyncWindow.Store(window(r.Ops))
-	if follow := c.throttle.follow; follow != nil {
-		follow(r.Write)
-	}
 }
 
 // setWindow bounds dirty data; 0: only the line does.

@@ -97,10 +97,11 @@ func Sleep(ctx, over context.Context, d time.Duration) bool {
 
 // Error is the error of the dictionary for a context that is over.
 func Error(ctx context.Context) error {
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	why := context.Cause(ctx)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(why, context.DeadlineExceeded) {
 		return status.Timeout
 	}
-	if why := context.Cause(ctx); status.CodeOf(why) == status.LockedOut {
+	if status.CodeOf(why) == status.LockedOut {
 		return why
 	}
 	return status.Interrupted

@@ -197,6 +197,34 @@ func TestLimitLosesNoMappedPages(t *testing.T) {
 	must(t, expect(t.Context(), open(t, c.Client(t), inode.Root, "file"), data))
 }
 
+// expiring is a context whose deadline passes when it is cancelled.
+type expiring struct{ context.Context }
+
+func (e expiring) Err() error {
+	if e.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// A limit that arrives while a mount is ending gives it time, too.
+func TestLateLimitIsOutlasted(t *testing.T) {
+	t.Parallel()
+	c := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true})
+	cl := c.connect(t)
+	usual, expire := context.WithCancel(t.Context())
+	longer, done := cl.OutlastLimits(expiring{usual})
+	defer done()
+	c.limit(t, "write", mib)
+	rig.Eventually(t, "the mount knows its limit", cl.Limited)
+	expire()
+	select {
+	case <-longer.Done():
+		t.Error("the mount gives up at the usual time")
+	case <-time.After(200 * time.Millisecond):
+	}
+}
+
 // The kernel keeps no more dirty pages than a limit lets a mount write during a shutdown, and as many as before without it.
 func TestLimitBoundsMappedPages(t *testing.T) {
 	t.Parallel()
@@ -218,6 +246,22 @@ func TestLimitBoundsMappedPages(t *testing.T) {
 				t.Fatalf("under the limit %d the mount's share of dirty pages is %s", rate, text)
 			}
 		}
+	}
+}
+
+// That bound stays while there is no master, or programs would fill the memory with pages during a failover.
+func TestLimitOutlastsTheConnection(t *testing.T) {
+	t.Parallel()
+	c := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true})
+	c.limit(t, "write", mib)
+	cl, rates := c.connect(t), make(chan uint64, 100)
+	rig.Eventually(t, "the mount knows its limit", cl.Limited)
+	cl.FollowWriteLimit(func(rate uint64) { rates <- rate })
+	<-rates
+	c.StopMaster()
+	c.StartMaster()
+	if rate := <-rates; rate != mib {
+		t.Errorf("after a restart of the master the limit is first %d", rate)
 	}
 }
 

@@ -234,15 +234,20 @@ func (w *worker) obey(ctx context.Context) {
 // extendStop keeps systemd from killing a mount that is still writing at the rate of its limit.
 func (w *worker) extendStop() {
 	cl := w.client.Load()
-	if cl == nil || !cl.Limited() {
+	if cl == nil {
 		return
 	}
-	w.log.Info("the mount ends when it has written what is left, at the rate of its limit", "dir", w.Dir)
 	usual, cancel := context.WithTimeout(context.Background(), busyPatience)
 	defer cancel()
 	writing, done := cl.OutlastLimits(usual)
 	defer done()
-	for ; writing.Err() == nil; time.Sleep(busyPatience) {
+	for limited := false; writing.Err() == nil; time.Sleep(busyPatience) {
+		if !limited {
+			if limited = cl.Limited(); !limited {
+				continue
+			}
+			w.log.Info("the mount ends when it has written what is left, at the rate of its limit", "dir", w.Dir)
+		}
 		if err := daemon.ExtendStop(2 * LongestStop); err != nil {
 			w.log.Warn("systemd may kill the mount before it has written everything", "dir", w.Dir, "err", err)
 		}
