@@ -169,6 +169,27 @@ func TestServerThatDiesWithTheLeader(t *testing.T) {
 	}
 }
 
+// With fewer members than a write needs, the others get the whole time to return.
+func TestTooFewMembersAwaitTheOthers(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, _ := c.store()
+	loc := c.lease(Mount{}, ino)
+	c.write(loc)
+	c.server(1).die()
+	c.leadAnew()
+	c.term.cfg.MinCopies = 2
+	last := &wire.WriteSet{Chunk: loc.Chunk, Version: loc.Version, Servers: serversOf(loc)}
+	r := &leaseRequest{c: c, ino: ino, last: last, patience: c.host.Now().Add(serverWait)}
+	r.Retry()
+	if c.pass(absenceTime); c.server(2).copies[loc.Chunk].version != loc.Version {
+		t.Fatal("the write goes on with one copy")
+	}
+	c.server(1).join()
+	if c.pass(time.Second); r.err != nil || c.server(1).copies[loc.Chunk].version == loc.Version {
+		t.Errorf("the write does not go on with both copies: %v", r.err)
+	}
+}
+
 // A new chunk of which no copy is there is placed anew if its writer has all its bytes.
 func TestNewChunkOnAServerThatDiesWithTheLeader(t *testing.T) {
 	for _, resends := range []bool{false, true} {
