@@ -166,14 +166,29 @@ func TestClientOutsideTheServersNetwork(t *testing.T) {
 	n.write()
 }
 
-// TestUpgradeToClusterNetwork: mounts of both versions work at each step of a rolling upgrade that also sets a cluster
-// network, and in the end the chains of an old mount use it.
+// TestUpgradeToClusterNetwork: mounts of both versions work at each step of a rolling upgrade of three voters and two
+// chunkservers that also sets a cluster network, and in the end the chains of an old mount use it.
 func TestUpgradeToClusterNetwork(t *testing.T) {
-	n := newTwoNetworks(t, 2)
+	n := newTwoNetworks(t, 3)
 	_, released := testbed.Released(t, "0.5.0")
-	current, a, b := n.Program, n.servers[0], n.servers[1]
+	voters := fmt.Sprintf("--voters=1=%s1:9419,2=%[1]s2:9419,3=%[1]s3:9419", publicNet)
+	masters := fmt.Sprintf("--masters=%s1,%[1]s2", publicNet)
+	daemons := []struct { // in the order of the upgrade
+		on   machine
+		args []string
+		kill func()
+	}{
+		{on: n.servers[0], args: []string{"chunkd", masters}},
+		{on: n.servers[2], args: []string{"metalogger", voters}},
+		{on: n.servers[1], args: []string{"master", voters}},
+		{on: n.servers[0], args: []string{"master", voters}},
+		{on: n.servers[1], args: []string{"chunkd", masters}},
+	}
+	current := n.Program
 	n.Program = released
-	kills := []func(){a.daemon("chunkd"), a.daemon("master"), b.daemon("chunkd")}
+	for i, d := range daemons {
+		daemons[i].kill = d.on.daemon(d.args...)
+	}
 	n.client.await(2)
 	n.client.mount()
 	n.Program = current
@@ -183,11 +198,12 @@ func TestUpgradeToClusterNetwork(t *testing.T) {
 		n.client.sh("dd if=/mnt/new/f of=/mnt/new/g bs=4M conv=fsync; cmp /root/data /mnt/varve/g")
 	}
 	n.takes(publicNet, "a chain of the old release", n.write)
-	chunkd := []string{"chunkd", "--cluster-network", privateNet + "0/24"}
-	for i, args := range [][]string{chunkd, {"master"}, chunkd} {
+	for _, d := range daemons {
 		both()
-		kills[i]()
-		n.servers[i/2].daemon(args...)
+		if d.kill(); d.args[0] == "chunkd" {
+			d.args = append(d.args, "--cluster-network", privateNet+"0/24")
+		}
+		d.on.daemon(d.args...)
 		n.client.await(2)
 	}
 	both()

@@ -15,7 +15,10 @@ import (
 // operatorsDay has all commands of an operator. Voter 2 and the chunkserver $OFF are down, and $ON is up.
 var operatorsDay = []string{
 	`varve status > out; grep 'standby.*down' out; fails grep -i upgrade out; cmp data $P/old
-	varve events; varve history; varve top --once; varve missing; varve unknown; varve salvage`,
+	cmp -n 2M data $M/open; echo more >> $M/open; sync $M/open
+	varve events; varve history; varve top --once; varve missing; varve unknown; varve unknown --remove --force
+	varve salvage; varve salvage /projects/old salvaged; cmp data salvaged
+	varve perf meta --dir $M/perf --files 8; varve perf fs --dir $M/perf --size 16MiB --duration 10ms --no-fio`,
 
 	`varve class create ec 'ec(2,1)'; varve class copy ec other; varve class rename other cold
 	varve class change cold 2 --archive 3; varve class list cold --json | varve class import --replace
@@ -43,7 +46,7 @@ var operatorsDay = []string{
 	varve client rotate guest --out 2.credential; varve client rotate guest --finish; varve client list; varve client revoke guest
 	echo '10.77.2.0/24 / ro' > exports; varve exports load exports; varve exports list; varve exports check $ON; varve exports clear
 	refused chunkserver varve tls --require on; varve tls --require on --force
-	varve key change --until install --force; varve key abandon`,
+	varve key; varve key change --until install --force; varve key abandon`,
 
 	`varve limits --move-rate 1GB --repair-reserve off | grep 'reserve is off'; varve limits --reset | fails grep reserve
 	echo '10.77.2.0/24 r1' > racks; varve topology load racks; varve topology list; varve server list; varve disk list
@@ -51,20 +54,21 @@ var operatorsDay = []string{
 		varve server label $s fast; varve server rack $s r2; varve server maintenance on $s; varve server maintenance off $s
 	done
 	varve disk label $ON/var/lib/disk ssd; refused 'in use' varve disk forget $ON:9422/var/lib/disk
-	varve disk drain $ON/var/lib/disk; varve disk undrain $ON/var/lib/disk; varve server drain $ON --wait; varve server undrain $ON`,
+	varve disk drain $ON/var/lib/disk; varve disk undrain $ON/var/lib/disk; varve server drain $ON --wait; varve server undrain $ON
+	refused 'forget it' varve server drain $OFF`,
 }
 
 // operatorsEvening gives the two up. Voter 4 runs by then.
 const operatorsEvening = `varve server forget $OFF; varve master remove 2; varve master add 4 10.77.2.4:9419
-	varve endsession --force a:$M`
+	varve endsession b:/mnt/b; varve endsession --force a:$M`
 
-// notForASite are the commands that run a daemon, or need no cluster, or need a MooseFS.
+// notForASite are the commands that run a daemon, or need no cluster, or need a MooseFS. Most of perf needs no cluster.
 var notForASite = []string{
 	"chunkd", "metalogger", "mount", "up", "mirror run", "init", "master recover", "master verify", "inspect", "perf",
 	"sample-config", "completion", "help", "import",
 }
 
-// TestDayAfterAPowerCut starts a whole site anew without one voter and one chunkserver.
+// TestDayAfterAPowerCut starts a whole site anew without one voter, one chunkserver and a mount that was writing.
 func TestDayAfterAPowerCut(t *testing.T) {
 	c, work := newCluster(t), t.TempDir()
 	const voters = "1=10.77.2.1:9419,2=10.77.2.2:9419,3=10.77.2.3:9419"
@@ -91,6 +95,10 @@ func TestDayAfterAPowerCut(t *testing.T) {
 	kills := boot(hosts)
 	a.run(`head -c 2M /dev/urandom > data; mkdir $P; cp data $P/old; echo x > $P/removed; sync $M; rm $P/removed; sync $M; umount $M`)
 	a.status("that the mount has gone", func(s *wire.Status) bool { return len(s.Mounts) == 0 })
+	c.must(c.Mount(off.Host, "/mnt/b"))
+	off.run(`(cat data; sync $M/open; touch synced; while echo x; do sleep .1; done) > $M/open 2>&1 &
+		until [ -e synced ]; do sleep .1; done`)
+	off.PowerOff()
 	for _, kill := range kills {
 		kill()
 	}
