@@ -210,9 +210,9 @@ func TestStreamOnFullChunkservers(t *testing.T) {
 	}
 }
 
-// TestStreamLeavesASlowChunkserver that answers, but would take minutes for its part.
+// TestStreamLeavesASlowChunkserver that answers, but would take minutes for its part. It runs alone: the goroutines of
+// other tests would delay the probes of all servers, and then none counts as slow.
 func TestStreamLeavesASlowChunkserver(t *testing.T) {
-	t.Parallel()
 	var slow *proxy
 	cl := newTuned(t, 3, false, func(cfg *chunkd.Config) {
 		if slow == nil {
