@@ -237,7 +237,7 @@ func (w *worker) extendStop() {
 	if cl == nil {
 		return
 	}
-	usual, cancel := context.WithTimeout(context.Background(), busyPatience)
+	usual, cancel := context.WithTimeout(context.Background(), LongestStop)
 	defer cancel()
 	writing, done := cl.OutlastLimits(usual)
 	defer done()
