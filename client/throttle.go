@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client/limits"
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -65,10 +66,9 @@ func (c *Client) serveThrottle(r *link.Request) {
 	t, conn := &c.throttle, r.Conn()
 	t.mu.Lock()
 	first := t.conn != conn
-	t.rates, t.conn = m.Rates, conn
-	if c.resizeBuffers(); t.follow != nil {
-		t.follow(m.Rates.Write)
-	}
+	t.conn = conn
+	t.setRates(m.Rates)
+	c.resizeBuffers()
 	t.mu.Unlock()
 	if !c.spawn(func() {
 		c.shrinkBuffers(m.Rates)
@@ -92,6 +92,8 @@ func (c *Client) shrinkBuffers(r auth.Rates) {
 	}
 }
 
+// unthrottleAfter frees the buffers when conn has ended. A master announces limits before it answers a request on a new
+// connection, so they are forgotten if an answer comes first.
 func (c *Client) unthrottleAfter(conn *link.Conn) {
 	select {
 	case <-conn.Done():
@@ -99,10 +101,25 @@ func (c *Client) unthrottleAfter(conn *link.Conn) {
 	}
 	t := &c.throttle
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	if t.conn == conn {
 		t.conn = nil
 		c.resizeBuffers()
+	}
+	t.mu.Unlock()
+	// The callback runs on the read goroutine, as serveThrottle does. Without an answer the limits stay.
+	_ = c.ses.Do(c.ctx, &wire.StatFS{}, &wire.StatFSReply{}, func(_ *session.Call, err error) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if err == nil && t.conn == nil {
+			t.setRates(auth.Rates{})
+		}
+	})
+}
+
+// setRates follows the master's word. mu is held.
+func (t *throttle) setRates(r auth.Rates) {
+	if t.rates = r; t.follow != nil {
+		t.follow(r.Write)
 	}
 }
 

@@ -52,11 +52,11 @@ func (s *session) forThrottle() throttle.Mount {
 	return throttle.Mount{Session: s.id, Credential: s.credential(), Old: !s.peer.Has(wire.Release5)}
 }
 
-// throttleAttached follows a new connection of a session. A mount remembers its limits, so it also learns that it has none.
+// throttleAttached follows a new connection of a session.
 func (l *loop) throttleAttached(s *session) {
 	l.throttle.Flush(s.forThrottle())
-	if s.confined() && s.conn.Has(wire.Release5) {
-		l.announceRates(s, l.throttle.Rates(s.credential()), func() {})
+	if r := l.throttle.Rates(s.credential()); r != (auth.Rates{}) && s.conn.Has(wire.Release5) {
+		l.announceRates(s, r, func() {})
 	}
 }
 
