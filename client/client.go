@@ -10,6 +10,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/limits"
 	"github.com/varvefs/varve/client/reader"
@@ -72,7 +73,7 @@ type Client struct {
 	early     *early
 	small     smallFiles
 	losses    mountLosses
-	links     linkCredit
+	prefetch  prefetcher
 	space     space
 	accounts  *accounts
 	unwritten atomic.Int64 // files that were made since the last write
@@ -180,6 +181,8 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		NoAhead:  cfg.disabled.Has(optim.ReadAhead),
 	})
 	c.reader.Limit(readerLimits(&most))
+	c.prefetch = prefetcher{c: c, now: c.now, spawn: c.spawn, policy: prefetch.New()}
+	c.prefetch.limit(&most, false)
 	c.throttle.machine = most
 	if cfg.Notify != nil {
 		c.SetNotifier(cfg.Notify)

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
@@ -21,8 +22,8 @@ type Dir struct {
 	n      *node
 	file   *File // keeps it open
 	parent inode.Ino
-	ahead  bool // it reads for no program: see statahead.go
-	quiet  bool // reading does not move the access time
+	ahead  *prefetch.Page // not nil: it reads for no program
+	quiet  bool           // reading does not move the access time
 
 	// What the master sent last and was not yet read: entries behind cookie at.
 	loaded bool
@@ -99,6 +100,9 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 	}
 	n := d.c.begin(d.n.ino)
 	defer n.unpin()
+	if cookie == 0 {
+		defer d.c.prefetch.list(n.ino) // when the first page is there
+	}
 	for {
 		done, err := d.fromCache(&cookie, each)
 		if done || err != nil {
@@ -219,15 +223,18 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 		}
 	}
 	var reply wire.ReadDirReply
-	req := &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage, Ahead: d.ahead}
-	if d.ahead {
-		req.Max = walkPage
+	req := &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage}
+	if a := d.ahead; a != nil {
+		req.Max, req.Ahead, req.IfFree, req.NoChunks = uint32(a.Max), true, a.Below, a.Bare
 	}
 	err := d.c.ses.Do(ctx, req, &reply, func(k *session.Call, err error) {
 		if err == nil && !k.Abandoned() {
 			d.install(k, cookie, &reply)
 		}
 	})
+	if err == nil && d.ahead == nil && !bin {
+		d.c.prefetch.listed(d.n.ino, reply.Entries, reply.End)
+	}
 	if status.CodeOf(err) == status.Stale {
 		return status.NotFound
 	}
@@ -264,9 +271,12 @@ func (d *Dir) Sync(ctx context.Context) error {
 	return d.file.syncFailure(ctx)
 }
 
-// installEntries takes over the inodes of a page, on the read goroutine.
-func (c *Client) installEntries(k *session.Call, r *wire.ReadDirReply) {
+// installEntries takes over the inodes of a page, on the read goroutine. ahead: see wire.ReadDir.
+func (c *Client) installEntries(k *session.Call, r *wire.ReadDirReply, ahead bool) {
 	for i := range r.Entries {
+		if ahead && r.Entries[i].Rights&inode.R == 0 {
+			continue
+		}
 		e := wire.EntryReply{Attr: r.Entries[i].Attr, Rights: r.Entries[i].Rights &^ inode.D}
 		if i < len(r.Chunks) && r.Chunks[i].Chunk != 0 {
 			e.Chunks = r.Chunks[i : i+1]
@@ -277,14 +287,14 @@ func (c *Client) installEntries(k *session.Call, r *wire.ReadDirReply) {
 
 // install takes over a page of the listing, on the read goroutine.
 func (d *Dir) install(k *session.Call, cookie uint64, r *wire.ReadDirReply) {
-	d.c.installEntries(k, r)
+	d.c.installEntries(k, r, d.ahead != nil)
 	d.loaded, d.page, d.at, d.end, d.parent = true, r.Entries, cookie, r.End, r.Parent
 	n := d.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.grant(k, r.DirRights, 0)
 	s := n.directory()
-	s.parent, s.byNumber = r.Parent, nil
+	s.parent = r.Parent
 	if !n.can(inode.D) || !n.fresh(k) || r.DirRights&inode.D == 0 {
 		d.gathered = false
 		return

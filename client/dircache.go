@@ -15,21 +15,18 @@ type dirState struct {
 	filter   wire.NameFilter      // nor does what is not in names, and what this lacks
 	list     []listed             // the whole listing in the master's order; nil: not known
 	parent   inode.Ino
-	version  uint64      // raised by every change of names that was not in a reply to ReadDir
-	voided   []string    // names that the kernel may know and that are no longer backed
-	telling  int         // goroutines that have taken names from voided and pass them to the Notifier
-	refused  bool        // W was asked for in vain, and has not come since
-	lent     int64       // monotonic: until then the kernel may have names
-	lost     int64       // monotonic: when D was last revoked; 0: never
-	forgot   bool        // names were voided beside async operations, and some are still queued
-	locked   []string    // names that calls are changing: see namelock.go
-	listing  int         // ReadDirs under way: no name may change early
-	changes  uint64      // early changes so far
-	lastLink string      // the name that the last early Link has made; it may mean something else by now
-	byNumber []inode.Ino // see sorted; nil: not made yet
-
-	walk     walk
-	numbered numbered
+	version  uint64   // raised by every change of names that was not in a reply to ReadDir
+	voided   []string // names that the kernel may know and that are no longer backed
+	telling  int      // goroutines that have taken names from voided and pass them to the Notifier
+	refused  bool     // W was asked for in vain, and has not come since
+	lent     int64    // monotonic: until then the kernel may have names
+	lost     int64    // monotonic: when D was last revoked; 0: never
+	forgot   bool     // names were voided beside async operations, and some are still queued
+	locked   []string // names that calls are changing: see namelock.go
+	listing  int      // ReadDirs under way: no name may change early
+	changes  uint64   // early changes so far
+	lastLink string   // the name that the last early Link has made; it may mean something else by now
+	ahead    *Dir     // the listing that the prefetcher has begun, between two of its pages
 
 	inherited []string // names that the kernel may have from an earlier process
 
@@ -124,8 +121,9 @@ func (d *dirState) void(n *node) {
 	n.c.table.names.Add(-int64(len(d.names)))
 	clear(d.names)
 	d.forgot = n.early > 0
-	d.complete, d.filter, d.list, d.byNumber = false, nil, nil, nil
+	d.complete, d.filter, d.list, d.ahead = false, nil, nil, nil
 	d.version++
+	n.c.prefetch.forget(n.ino)
 }
 
 // ttl is how long the kernel may keep a name of this directory. n.mu is held.

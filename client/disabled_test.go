@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"syscall"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -13,20 +14,29 @@ func TestOptimisationsCanBeDisabled(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		which, needs optim.Set
-		works        func(t *testing.T, c *Client, dir inode.Ino, files []inode.Ino) bool
+		works        func(t *testing.T, c *Client, dir inode.Ino, files []inode.Ino, idle func()) bool
 	}{
-		"statahead":   {optim.StatAhead, 0, walkFetchesAhead},
-		"series":      {optim.Series, 0, seriesFetchesAhead},
-		"link claims": {optim.LinkClaims, optim.Async, removalClaimsAhead},
-		"read-ahead":  {optim.ReadAhead, 0, streamReadsAhead},
-		"async":       {optim.Async, 0, removalIsAsync},
+		"entries":    {optim.PrefetchEntries, 0, lookupsFetchAhead},
+		"bytes":      {optim.PrefetchBytes, 0, readsFetchAhead},
+		"W":          {optim.PrefetchW, optim.Async, removalsClaimAhead},
+		"read-ahead": {optim.ReadAhead, 0, streamReadsAhead},
+		"async":      {optim.Async, 0, removalIsAsync},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cl := startCluster(t, 1, false)
-			dirs, files := linkedDirs(t, cl, 3, 2*walkMisses)
+			dirs, files := linkedDirs(t, cl, 3, 16)
+			filler := cl.connect(nil)
+			for _, ino := range files {
+				f, err := filler.OpenFile(bg, ino, syscall.O_WRONLY)
+				noError(t, err)
+				write(t, f, []byte("text"), 0)
+				noError(t, f.Close())
+			}
+			noError(t, filler.Close(bg))
 			for i, disabled := range []optim.Set{c.which, optim.All &^ c.which &^ c.needs} {
 				mount := cl.connect(func(cfg *Config) { cfg.disabled, cfg.Path = disabled, fmt.Sprint("/d", i) })
-				if works := c.works(t, mount, dirs[i], files); works == disabled.Has(c.which) {
+				idle := watchPrefetch(mount)
+				if works := c.works(t, mount, dirs[i], files, idle); works == disabled.Has(c.which) {
 					t.Errorf("disabled: %v; it works: %v", disabled, works)
 				}
 				noError(t, mount.Close(bg))
@@ -35,36 +45,31 @@ func TestOptimisationsCanBeDisabled(t *testing.T) {
 	}
 }
 
-// farAhead keeps a busy machine from looking like a pause of the program.
-const farAhead = 1e15
-
-func walkFetchesAhead(t *testing.T, c *Client, dir inode.Ino, files []inode.Ino) (fetches bool) {
-	for i := range files {
-		_, err := c.Lookup(bg, dir, fmt.Sprint(i^1)) // no series
-		noError(t, err)
-		c.withNode(dir, func(n *node) { n.dir.walk.last, fetches = farAhead, fetches || n.dir.walk.listing != nil })
-	}
-	return fetches
-}
-
-func seriesFetchesAhead(t *testing.T, c *Client, dir inode.Ino, files []inode.Ino) (fetches bool) {
+func lookupsFetchAhead(t *testing.T, c *Client, dir inode.Ino, files []inode.Ino, idle func()) bool {
 	for i := range files {
 		_, err := c.Lookup(bg, dir, fmt.Sprint(i))
 		noError(t, err)
-		c.withNode(dir, func(n *node) { fetches = fetches || n.dir.numbered.window != nil })
+		idle()
 	}
-	return fetches
+	return c.count("prefetched_entries") > 0
 }
 
-func removalClaimsAhead(t *testing.T, c *Client, dir inode.Ino, files []inode.Ino) bool {
+func readsFetchAhead(t *testing.T, c *Client, dir inode.Ino, _ []inode.Ino, idle func()) bool {
+	walk(t, c, dir, idle, readFirstByte(t, c))
+	return c.count("prefetched_bytes") > 0
+}
+
+func removalsClaimAhead(t *testing.T, c *Client, dir inode.Ino, _ []inode.Ino, idle func()) bool {
 	list(t, c, dir)
 	attr(t, c, dir)
-	c.links.files, c.links.last = len(files), farAhead
-	noError(t, c.Remove(bg, dir, "0", false))
-	return c.links.files < len(files)
+	for i := range 4 {
+		noError(t, c.Remove(bg, dir, fmt.Sprint(i), false))
+		idle()
+	}
+	return c.count("prefetched_rights") > 0
 }
 
-func streamReadsAhead(t *testing.T, c *Client, _ inode.Ino, _ []inode.Ino) bool {
+func streamReadsAhead(t *testing.T, c *Client, _ inode.Ino, _ []inode.Ino, _ func()) bool {
 	f, p := create(t, c, "stream"), make([]byte, 128<<10)
 	defer f.Close()
 	write(t, f, []byte("end"), 8<<20)
@@ -75,7 +80,7 @@ func streamReadsAhead(t *testing.T, c *Client, _ inode.Ino, _ []inode.Ino) bool 
 	return c.count("read_ahead_blocks") > 0
 }
 
-func removalIsAsync(t *testing.T, c *Client, dir inode.Ino, _ []inode.Ino) bool {
+func removalIsAsync(t *testing.T, c *Client, dir inode.Ino, _ []inode.Ino, _ func()) bool {
 	list(t, c, dir)
 	attr(t, c, dir)
 	noError(t, c.Remove(bg, dir, "0", false))

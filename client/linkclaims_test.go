@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
@@ -36,17 +35,8 @@ func linkedDirs(t *testing.T, cl *cluster, dirs, n int) (ds, files []inode.Ino) 
 	return ds, files
 }
 
-// claimed says whether the client has W on a file, or is asking for it.
-func claimed(c *Client, ino inode.Ino) bool {
-	n := c.table.get(ino)
-	defer n.unpin()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.holdsW() || n.phase(inode.W) != caps.Absent
-}
-
 // TestLinksAreRemovedEarly is rm -rf of a copy by cp -al, of which another mount knows the original: no removal waits
-// for the changelog, W comes ahead, and the other mount never sees an old count.
+// for the changelog, and the other mount never sees an old count.
 func TestLinksAreRemovedEarly(t *testing.T) {
 	const n = 60
 	cl := startCluster(t, 1, false)
@@ -56,20 +46,6 @@ func TestLinksAreRemovedEarly(t *testing.T) {
 	list(t, a, dirs[1])
 	attr(t, a, dirs[1])
 	for i := range n {
-		if i == 1 && claimed(a, files[1]) {
-			t.Error("a single removal takes other files from other mounts")
-		}
-		if i == n/2 {
-			eventually(t, "W is asked for ahead", func() bool {
-				a.links.mu.Lock()
-				a.links.files = n // however slow this test is
-				a.links.mu.Unlock()
-				p := a.begin(dirs[1])
-				defer p.unpin()
-				a.claimBeside(p, files[i])
-				return claimed(a, files[n-1])
-			})
-		}
 		before := a.met.early.Get()
 		if err := a.Remove(bg, dirs[1], fmt.Sprint(i), false); err != nil || a.met.early.Get() == before {
 			t.Fatalf("removal %d has waited for the master: %v", i, err)
@@ -82,24 +58,6 @@ func TestLinksAreRemovedEarly(t *testing.T) {
 		if got != want || got.Nlink != 1 {
 			t.Errorf("file %d: the other mount sees %+v, want one link and %+v", i, got, want)
 		}
-	}
-}
-
-// TestLinkCredit: what may be asked for ahead grows with the removals, is bounded, and ends with them.
-func TestLinkCredit(t *testing.T) {
-	after := func(removals int, pause int64) (files int) {
-		var l linkCredit
-		for i := range removals {
-			l.earn(1 + int64(i)*pause)
-		}
-		for l.spend() {
-			files++
-		}
-		return files
-	}
-	got := [...]int{after(1, 1), after(11, 1), after(10000, 1), after(11, 2*aheadFor)}
-	if want := [...]int{0, 10 * aheadEarned, 4 * aheadMost, 0}; got != want {
-		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

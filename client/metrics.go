@@ -36,6 +36,8 @@ type counters struct {
 	dropped, lost         *metrics.Counter
 	entryHits, attrHits   *metrics.Counter
 	entryMiss, attrMisses *metrics.Counter
+
+	prefetchedEntries, prefetchedW *metrics.Counter
 }
 
 func newCounters(s *metrics.Set) *counters {
@@ -50,6 +52,7 @@ func newCounters(s *metrics.Set) *counters {
 		stripes:   c("coded_stripes_total"),
 		entryHits: c("entry_hits_total"), entryMiss: c("entry_misses_total"),
 		attrHits: c("attr_hits_total"), attrMisses: c("attr_misses_total"),
+		prefetchedEntries: c("prefetched_entries_total"), prefetchedW: c("prefetched_rights_total"),
 	}
 }
 

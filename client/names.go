@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -57,7 +58,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	if err != nil {
 		return Node{}, err
 	}
-	p.missed(name, reply.Found)
+	c.prefetch.miss(p, prefetch.Lookup{Dir: parent, Name: name, Ino: reply.Attr.Ino})
 	if !reply.Found {
 		if c.unlisted(parent, name) {
 			out.EntryTTL = 0
@@ -75,9 +76,6 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	if ok && ino == 0 && ttl > 0 {
 		p.dir.put(p, name, 0) // the kernel will have it: void must know the name
 	}
-	if ino != 0 {
-		p.found(name, false)
-	}
 	writes := p.holdsW()
 	p.mu.Unlock()
 	if !ok || ino != 0 && !writes && !c.table.has(ino) { // a miss has the neighbours fetched, which have gone back, too
@@ -86,6 +84,7 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	if ino == 0 {
 		return Node{EntryTTL: ttl}, true, status.NotFound
 	}
+	c.prefetch.hit(prefetch.Lookup{Dir: p.ino, Name: name, Ino: ino})
 	out, err = c.GetAttr(ctx, ino)
 	if gone(err) {
 		return Node{}, false, nil // it changed just now

@@ -38,6 +38,7 @@ type node struct {
 	early   int   // early changes that speak of it and are not logged yet
 	setting int   // those of them that change its attributes, links among them
 	making  bool  // one of them makes it
+	fetched bool  // W has come ahead of a program: see set
 	untimed bool  // the master has its own time of one that is logged; see timed
 	used    int64 // monotonic: of the last one, where W is given back for want of them
 
@@ -60,8 +61,6 @@ type node struct {
 
 	target []byte
 	xattrs xattrCache
-
-	reads readWindow
 
 	dir  *dirState // of a directory
 	data *fileData // of a file that was read or written

@@ -82,6 +82,7 @@ func (n nodeOwner) Granted(taken, gained inode.Rights) {
 	if gained&inode.W == 0 {
 		return
 	}
+	n.fetched = false
 	n.recounted()
 	if n.data != nil { // other mounts may have written
 		n.data.bill.forgetPages()

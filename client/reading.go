@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
@@ -44,9 +45,6 @@ func (f *File) BeginRead(ctx context.Context, p []byte, off int64) (Reading, err
 	if err := f.c.policy.enabled(auth.Read); err != nil {
 		return Reading{}, err
 	}
-	if off == 0 {
-		n.readOn()
-	}
 	if err := f.enter(ctx, inode.R); err != nil {
 		return Reading{}, err
 	}
@@ -60,6 +58,9 @@ func (f *File) BeginRead(ctx context.Context, p []byte, off int64) (Reading, err
 	n.file() // forgetCached looks for it
 	r := Reading{n: n, f: f, p: p, off: off}
 	r.plan()
+	if off < prefetch.MaxFile {
+		f.c.prefetch.read(n.ino, r.bytes)
+	}
 	return r, nil
 }
 

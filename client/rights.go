@@ -53,6 +53,12 @@ func (n *node) enter(ctx context.Context, r inode.Rights) error {
 // phase is how far capability r is for whoever wants to use it. mu is held.
 func (n *node) phase(r inode.Rights) caps.Phase { return n.proto.Phase(r) }
 
+// awaitAsked waits for the answer to a request for W that is in work. mu is held.
+func (n *node) awaitAsked(ctx context.Context) {
+	for n.phase(inode.W) == caps.Asked && n.await(ctx) == nil {
+	}
+}
+
 // leave ends a use of enter. mu is held.
 func (n *node) leave(r inode.Rights) { n.proto.Leave(r) }
 

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
@@ -49,6 +50,10 @@ func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out 
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.attr.Kind == inode.File {
+		c.prefetch.write(n.ino, prefetch.Change)
+		n.awaitAsked(ctx)
+	}
 	if set.ClearIDs && n.proto.Enter(ctx, inode.W) == nil { // an older master sets the mode that it is sent
 		n.leave(inode.W)
 		set.Mode = set.ModeAfter(n.attr.Mode)
@@ -60,7 +65,8 @@ func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out 
 	return Node{Attr: n.attr, AttrTTL: c.ttl()}, true
 }
 
-// set carries out a SetAttr here. mu is held.
+// set carries out a SetAttr here. Without a prefetched W the call would have waited for the master, so under that it goes
+// into the line: it keeps its place before a later rename, and counts for a limit of operations. mu is held.
 func (n *node) set(set *wire.SetAttr) {
 	n.resolve(set)
 	n.xattrs.edits++ // an access list follows the mode
@@ -71,7 +77,7 @@ func (n *node) set(set *wire.SetAttr) {
 	}
 	kills := set.Valid&(wire.SetUid|wire.SetGid|wire.SetKill) != 0 // also what another mount sets if W is lost
 	n.file().Set(n.c.now(), setsOf(set), kills, n.c.early.note(set))
-	if n.setting > 0 {
+	if n.setting > 0 || n.fetched && n.queueable() {
 		n.enqueueSets()
 	}
 }

@@ -119,6 +119,7 @@ func (t *table) remove(n *node) {
 	delete(t.nodes, n.ino)
 	if n.dir != nil {
 		t.names.Add(-int64(len(n.dir.names)))
+		t.c.prefetch.forget(n.ino)
 	}
 	n.forgetCached()
 	n.setMark(false)

@@ -167,6 +167,7 @@ func (c *Client) resizeBuffers() {
 		most.ReadAhead, most.ReadAheadHDD = min(most.ReadAhead, ahead), min(most.ReadAheadHDD, ahead)
 	}
 	c.reader.Limit(readerLimits(&most))
+	c.prefetch.limit(&most, r.Read > 0)
 	c.servers.Throttled.Store(r.Read > 0)
 	c.budget.resize(most.WriteBuffer)
 	c.budget.setWindow(2 * window(r.Write)) // one half fills while the other is made durable

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/grants"
@@ -29,6 +30,8 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 	case writes && !l.st.Exclusive(m.Ino):
 		l.refuse(q, status.Errorf(status.Perm, "inode %d is %v", m.Ino, l.st.Extra(m.Ino)))
+	case m.IfFree && (l.caps.Queued(m.Ino) || len(l.caps.Holders(nil, m.Ino, q.s.id, caps.All)) > 0):
+		l.refuse(q, status.Busy)
 	case l.caps.Revoking(m.Ino, q.s.id):
 		l.acquired(q, m)
 	case l.repaying(q, m.Ino):

@@ -107,6 +107,18 @@ func (l *loop) firstChunk(s *session, a *inode.Attr, held inode.Rights) []wire.C
 	return replicas.Locate(mount, a.Ino, 0, 1)
 }
 
+// firstChunks answers wire.FirstChunks.
+func (l *loop) firstChunks(q *request, m *wire.FirstChunks) {
+	l.load.CountRead()
+	reply := &wire.LayoutReply{Chunks: make([]wire.ChunkLoc, len(m.Files))}
+	for i, ino := range m.Files {
+		if a, ok := l.st.Attr(ino); ok && a.Kind == inode.File {
+			copy(reply.Chunks[i:i+1], l.firstChunk(q.s, &a, l.caps.Holds(ino, q.s.id)))
+		}
+	}
+	l.reply(q, reply)
+}
+
 // reserve answers wire.Reserve.
 func (l *loop) reserve(q *request, m *wire.Reserve) {
 	c := l.change(q, m.Once)
@@ -424,6 +436,10 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		limit = min(limit, int(m.Max))
 	}
 	reply := &wire.ReadDirReply{Parent: q.s.parentOf(l.st, m.Ino), End: true}
+	if m.IfFree && l.caps.Others(m.Ino, sessionID(q.s))&inode.W != 0 {
+		l.refuse(q, status.Busy)
+		return
+	}
 	if !l.settled(q, m.Ino) || !l.trashSettled(q, m.Ino, "") {
 		return
 	}
@@ -457,7 +473,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		}
 		return
 	}
-	if l.pageGlimpsed(q, reply.Entries, m.Ahead) {
+	if l.pageGlimpsed(q, reply.Entries, m) {
 		l.describePage(q, m, reply)
 		l.reply(q, reply)
 	}
@@ -484,7 +500,7 @@ func (l *loop) describePage(q *request, m *wire.ReadDir, reply *wire.ReadDirRepl
 	} else {
 		reply.DirRights = l.caps.GrantNames(q.s.id, m.Ino)
 	}
-	if m.Ahead {
+	if m.Ahead && !m.NoChunks {
 		reply.Chunks = make([]wire.ChunkLoc, min(len(reply.Entries), maxLocated))
 	}
 	for i := range reply.Entries {

@@ -49,10 +49,10 @@ func (l *loop) glimpsed(q *request, ino inode.Ino) bool {
 }
 
 // pageGlimpsed is glimpsed for a page of a listing. One that is fetched ahead leaves other mounts their directories.
-func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry, ahead bool) bool {
+func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry, m *wire.ReadDir) bool {
 	w := l.waits.Group(q.again)
 	for i := range page {
-		if ino := page[i].Attr.Ino; !ahead || l.attr(ino).Kind == inode.File {
+		if ino := page[i].Attr.Ino; !m.Ahead || !m.IfFree && l.attr(ino).Kind == inode.File {
 			l.look(q, w, ino)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -91,6 +92,40 @@ func TestFetchingAheadLeavesOthersTheirDirectories(t *testing.T) {
 	b.must(&wire.ReadDir{Ino: inode.Root, Ahead: true}, &page)
 	if dir.Rights&inode.W == 0 || page.Entries[0].Rights != 0 || a.recalled(dir.Attr.Ino) != 0 {
 		t.Errorf("%v and %v are held after %d revocations", dir.Rights, page.Entries[0].Rights, a.recalled(dir.Attr.Ino))
+	}
+}
+
+// A prefetcher gets what is free, and the other mount hears of none of its requests.
+func TestFetchingAheadRevokesNothing(t *testing.T) {
+	m, _ := cluster(t, testConfig(t, t.TempDir()), 2)
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+	var dir wire.EntryReply
+	a.must(&wire.Make{Parent: inode.Root, Name: "d", What: inode.Dir, Early: wire.Early{Want: true}}, &dir)
+	written, _ := a.create("written")
+	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: written, Size: 10}}}, &wire.CommitReply{})
+	cached, loc := a.create("cached")
+	a.finish(cached, loc, 10)
+	free := a.mkfile(inode.Root, "free").Ino
+	a.must(&wire.Release{Rights: []wire.Held{{Ino: cached, Rights: inode.W}, {Ino: free, Rights: inode.R | inode.W}}}, nil)
+
+	b.lookup(inode.Root, "missed")
+	b.must(&wire.ReadDir{Ino: inode.Root, Ahead: true, IfFree: true}, &wire.ReadDirReply{})
+	b.fails(&wire.ReadDir{Ino: dir.Attr.Ino, Ahead: true, IfFree: true}, status.Busy)
+	var first wire.LayoutReply
+	b.must(&wire.FirstChunks{Files: []inode.Ino{written, cached, dir.Attr.Ino}}, &first)
+	if k := first.Chunks; len(k) != 3 || k[0].Chunk != 0 || k[1].Chunk == 0 || k[2].Chunk != 0 {
+		t.Errorf("only the second file may be located: %+v", k)
+	}
+	b.fails(&wire.Acquire{Ino: written, Rights: inode.W, IfFree: true}, status.Busy)
+	b.fails(&wire.Acquire{Ino: cached, Rights: inode.W, IfFree: true}, status.Busy)
+	var got wire.AttrReply
+	if b.must(&wire.Acquire{Ino: free, Rights: inode.W, IfFree: true}, &got); got.Rights&inode.W == 0 {
+		t.Errorf("the free file comes with %v", got.Rights)
+	}
+	for _, ino := range []inode.Ino{dir.Attr.Ino, written, cached} {
+		if a.recalled(ino) != 0 {
+			t.Errorf("inode %d was revoked", ino)
+		}
 	}
 }
 

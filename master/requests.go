@@ -116,6 +116,9 @@ var requests = map[wire.Kind]*row{
 
 	// Data.
 	wire.KindLayout: {handler: message((*loop).layout), allow: mounts | readOnly | inGrace, confined: confine.OfLayout},
+	wire.KindFirstChunks: {
+		handler: message((*loop).firstChunks), allow: mounts | readOnly, confined: confine.OfFirstChunks,
+	},
 	wire.KindLocateChunks: {
 		handler: message((*loop).locateChunks), allow: mounts | readOnly, confined: confine.OfLocateChunks,
 	},

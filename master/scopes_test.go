@@ -132,6 +132,7 @@ func aimedAt(at, own side) []wire.Message {
 		&wire.Rename{Parent: own.dir, Name: "in", NewParent: at.dir, NewName: "given"},
 		&wire.Layout{Ino: at.file, Count: 1},
 		&wire.LocateChunks{Chunks: []wire.FileChunk{{Ino: own.file}, {Ino: at.file}}},
+		&wire.FirstChunks{Files: []inode.Ino{own.file, at.file}},
 		&wire.NextChunk{Ino: at.file},
 		&wire.ReadTail{Ino: at.file},
 		&wire.AcquireChunk{Ino: at.file},

@@ -197,6 +197,8 @@ type Acquire struct {
 	Rights inode.Rights
 	// Attempt is set by the receiver of a mirror, which gets W only while that attempt lasts. With the feature Mirrors.
 	Attempt uint64
+	// IfFree asks for W on a file only if no other mount holds or awaits a capability on it. With the feature Release6.
+	IfFree bool
 }
 
 func (*Acquire) Kind() Kind { return KindAcquire }
@@ -205,6 +207,9 @@ func (m *Acquire) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Rights)
 	if has(c, Mirrors) {
 		c.U64(&m.Attempt)
+	}
+	if has(c, Release6) {
+		c.Bool(&m.IfFree)
 	}
 }
 
@@ -440,6 +445,21 @@ func (m *Layout) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	c.U32(&m.First)
 	c.U32(&m.Count)
+}
+
+// MaxFirstChunks bounds FirstChunks.Files.
+const MaxFirstChunks = 256
+
+// FirstChunks asks where files begin on which the mount holds R. It waits for nothing. With the feature Release6.
+// Reply: LayoutReply with one location for each file, which is empty if the mount has to ask by Layout.
+type FirstChunks struct{ Files []inode.Ino }
+
+// Kind is KindFirstChunks.
+func (*FirstChunks) Kind() Kind { return KindFirstChunks }
+
+// Fields encodes and decodes.
+func (m *FirstChunks) Fields(c *codec.Codec) {
+	codec.List(c, &m.Files, MaxFirstChunks, 8, func(c *codec.Codec, ino *inode.Ino) { codec.Uint(c, ino) })
 }
 
 // LayoutReply lists the chunks that exist in the range.

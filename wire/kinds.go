@@ -108,6 +108,7 @@ const (
 	KindShed      // master to mount
 	KindAddresses // a chunkserver sends it, too
 	KindAddressesReply
+	KindFirstChunks
 )
 
 // A chunkserver to the master and back.

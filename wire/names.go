@@ -324,6 +324,9 @@ type ReadDir struct {
 	// does not exist. Their numbers end Suffix bytes before their ends. The entries have no cookies.
 	After  string
 	Suffix uint8
+	// With Ahead and the feature Release6: IfFree asks no writer of a file, and fails with status.Busy if another mount
+	// has W on the directory. NoChunks leaves the Chunks out of the reply.
+	IfFree, NoChunks bool
 }
 
 func (*ReadDir) Kind() Kind { return KindReadDir }
@@ -335,6 +338,10 @@ func (m *ReadDir) Fields(c *codec.Codec) {
 		c.Bool(&m.Ahead)
 		c.Str(&m.After, inode.NameMax)
 		c.U8(&m.Suffix)
+	}
+	if has(c, Release6) {
+		c.Bool(&m.IfFree)
+		c.Bool(&m.NoChunks)
 	}
 }
 

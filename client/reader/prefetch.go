@@ -3,13 +3,15 @@ package reader
 import (
 	"bytes"
 	"slices"
+	"time"
 
+	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
 
 // prefetchMost is the size of the largest file that a Prefetch takes, in bytes.
-const prefetchMost = 64 << 10
+const prefetchMost = blockSize
 
 // Prefetch brings small files into the cache, with one write to each connection. Its zero value is empty.
 type Prefetch struct{ files []prefetched }
@@ -29,6 +31,7 @@ func (p *Prefetch) Add(r *Reader, f File) {
 	}
 	if b, made := r.block(f, 0, 0, true, nil); made {
 		f.Pin()
+		r.met.prefetched.Add(int(b.size))
 		p.files = append(p.files, prefetched{block: b, loc: loc})
 	} else if b != nil {
 		r.cache.put(b)
@@ -54,11 +57,20 @@ func (p *Prefetch) Start(r *Reader) {
 	}
 }
 
-// collectFiles waits for the answers. A read of a file that has failed here asks again by itself.
+// collectFiles waits for the answers. A read of a file that has failed here asks again by itself. When patience
+// has run out with a chunkserver, the remaining files do not wait for it.
 func (r *Reader) collectFiles(files []prefetched) {
+	var late []*servers.Server
 	for _, f := range files {
 		var p piece
-		reply, err := f.asked.wait(r.ctx, hedgeAfter(f.asked.order[0]))
+		first, patience := f.asked.order[0], time.Duration(0)
+		if !slices.Contains(late, first) {
+			patience = hedgeAfter(first)
+		}
+		reply, err := f.asked.wait(r.ctx, patience)
+		if f.asked.overtaken && patience > 0 {
+			late = append(late, first)
+		}
 		if err == nil {
 			p.data = bytes.Clone(reply.Data)
 			reply.Free()

@@ -190,7 +190,7 @@ type counters struct {
 	hedges, corrupt        *metrics.Counter
 	ahead, cacheHits       *metrics.Counter
 	shortReads, shortBytes *metrics.Counter
-	maps                   *metrics.Counter
+	maps, prefetched       *metrics.Counter
 
 	degraded, degradedBytes, mismatches *metrics.Counter
 }
@@ -203,7 +203,7 @@ func newCounters(s *metrics.Set) *counters {
 		ahead: c("read_ahead_blocks_total"), cacheHits: c("block_hits_total"),
 		shortReads: c("short_reads_total"), shortBytes: c("short_read_bytes_total"), maps: c("short_maps_total"),
 		degraded: c("degraded_reads_total"), degradedBytes: c("degraded_read_bytes_total"),
-		mismatches: c("stripe_mismatches_total"),
+		mismatches: c("stripe_mismatches_total"), prefetched: c("prefetched_bytes_total"),
 	}
 }
 

@@ -218,11 +218,21 @@ func (f *Inode) renew(ctx context.Context) error {
 // Acquire asks the master for r once. When it is granted, a use is counted before a revocation that follows at once
 // can take it away again, so that all mounts that contend for a file get on.
 func (f *Inode) Acquire(ctx context.Context, r inode.Rights) (got bool, err error) {
+	return f.acquire(ctx, r, false)
+}
+
+// AcquireIfFree is Acquire for W, which the master grants only if it has nothing to revoke. It needs wire.Release6.
+func (f *Inode) AcquireIfFree(ctx context.Context) (got bool, err error) {
+	return f.acquire(ctx, inode.W, true)
+}
+
+func (f *Inode) acquire(ctx context.Context, r inode.Rights, ifFree bool) (got bool, err error) {
 	f.EndHold() // the master grants nothing before a revocation is answered
 	f.caps.Ask(r)
 	var reply wire.AttrReply
 	if err = f.AwaitMade(ctx); err == nil {
 		asked, req := f.request(r)
+		req.IfFree = ifFree
 		err = f.call(ctx, req, &reply, func(k Call, err error) {
 			if err != nil {
 				return

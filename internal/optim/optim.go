@@ -17,21 +17,22 @@ type Set uint16
 
 // The optimisations. LockSlices and DirSlices are the master's, the others a mount's.
 const (
-	FileSlices  Set = 1 << iota // the minimum hold time of a file
-	ChunkSlices                 // and that of a chunk of a shared file
-	LockSlices                  // an owner takes an advisory lock again ahead of the waiters
-	DirSlices                   // mounts change a crowded directory one at a time
-	StatAhead                   // lookups that miss have the directory fetched
-	Series                      // numbered files are fetched ahead
-	LinkClaims                  // removals of hard links ask for W ahead
-	ReadAhead                   // of streams and strides
-	Async                       // metadata operations return before the master has logged them
+	FileSlices      Set = 1 << iota // the minimum hold time of a file
+	ChunkSlices                     // and that of a chunk of a shared file
+	LockSlices                      // an owner takes an advisory lock again ahead of the waiters
+	DirSlices                       // mounts change a crowded directory one at a time
+	PrefetchEntries                 // names and attributes are fetched ahead of a program
+	PrefetchBytes                   // and so are the locations of files, and the data of small ones
+	PrefetchW                       // and W on files that it is about to change
+	ReadAhead                       // of streams and strides
+	Async                           // metadata operations return before the master has logged them
 
 	All Set = 1<<iota - 1
 )
 
 var names = []string{
-	"file-slices", "chunk-slices", "lock-slices", "dir-slices", "statahead", "series", "link-claims", "read-ahead", "async",
+	"file-slices", "chunk-slices", "lock-slices", "dir-slices", "prefetch-entries", "prefetch-bytes", "prefetch-w",
+	"read-ahead", "async",
 }
 
 // Variable is the environment variable that lists what a process disables, as Parse reads it.

@@ -99,6 +99,7 @@ var (
 	OfRemove      = names(func(m *wire.Remove) []inode.Ino { return inos(m.Parent) })
 	OfRename      = names(func(m *wire.Rename) []inode.Ino { return inos(m.Parent, m.NewParent) })
 	OfLayout      = names(func(m *wire.Layout) []inode.Ino { return inos(m.Ino) })
+	OfFirstChunks = names(func(m *wire.FirstChunks) []inode.Ino { return m.Files })
 	OfReadTail    = names(func(m *wire.ReadTail) []inode.Ino { return inos(m.Ino) })
 	OfNextChunk   = names(func(m *wire.NextChunk) []inode.Ino { return inos(m.Ino) })
 	OfListDelta   = names(func(m *wire.ListDelta) []inode.Ino { return inos(m.Root) })

@@ -1,0 +1,276 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/internal/prefetch"
+	"github.com/varvefs/varve/client/limits"
+	"github.com/varvefs/varve/client/reader"
+	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Package prefetch decides what to fetch ahead of programs. This file tells it of their accesses, and fetches. No access
+// time moves, and a failure is left to the program's own request. Other mounts lose nothing, except that closed files give
+// W back early in a directory in which lookups keep missing.
+
+const (
+	listAfterLoss = time.Second // in which a mount that has lost D and has W again lists nothing ahead
+	listedPart    = 8           // a directory with more than this part of the table of inodes would displace it
+)
+
+// prefetcher guards the policy. Its methods may be called with a node's mu or table.mu held, and do not wait.
+type prefetcher struct {
+	c     *Client
+	now   func() int64
+	spawn func(func()) bool
+
+	mu     sync.Mutex
+	policy *prefetch.Policy
+}
+
+// limit sets the windows. Under a limit of reads, data is fetched no further ahead than that of a stream.
+func (p *prefetcher) limit(most *limits.Limits, throttled bool) {
+	const hints, entries, files = 1 << 18, 4096, 256
+	l, off := prefetch.Limits{Hints: int(min(most.Inodes, hints))}, p.c.cfg.disabled
+	if !off.Has(optim.PrefetchEntries) {
+		l.Window[prefetch.Entries] = min(most.Inodes/listedPart, entries)
+	}
+	if !off.Has(optim.PrefetchBytes) {
+		if l.Window[prefetch.Bytes] = most.Cache / 2; throttled {
+			l.Window[prefetch.Bytes] = most.ReadAhead
+		}
+	}
+	if !off.Has(optim.PrefetchW) {
+		l.Window[prefetch.Change], l.Window[prefetch.Unlink] = files, files
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.policy.Limit(l)
+}
+
+func (p *prefetcher) listed(dir inode.Ino, entries []wire.DirEntry, end bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.policy.Listed(dir, entries, end)
+}
+
+func (p *prefetcher) forget(dir inode.Ino) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.policy.Forget(dir)
+}
+
+func (p *prefetcher) list(dir inode.Ino) {
+	p.decide(func(now int64) prefetch.Batch { return p.policy.List(now, dir) })
+}
+
+func (p *prefetcher) read(ino inode.Ino, bytes int) {
+	p.decide(func(now int64) prefetch.Batch { return p.policy.Read(now, ino, bytes) })
+}
+
+func (p *prefetcher) write(ino inode.Ino, need prefetch.Need) {
+	p.decide(func(now int64) prefetch.Batch { return p.policy.Write(now, ino, need) })
+}
+
+func (p *prefetcher) hit(l prefetch.Lookup) {
+	p.decide(func(now int64) prefetch.Batch { return p.policy.Hit(now, l) })
+}
+
+// miss notes that the master has answered a lookup in n, whose mu is not held.
+func (p *prefetcher) miss(n *node, l prefetch.Lookup) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.can(inode.D) || !n.listable() {
+		return
+	}
+	size := int(n.attr.Size)
+	inTurns := n.can(inode.W) && n.dir.lost != 0 && p.c.now() < n.dir.lost+int64(listAfterLoss) // the next would void it
+	if inTurns || int64(size) > p.c.table.limit.Load()/listedPart {
+		size = 0
+	} else if !n.known {
+		size = prefetch.PageSize + 1 // it may be large
+	}
+	p.decide(func(now int64) prefetch.Batch { return p.policy.Miss(now, l, size) })
+}
+
+// listable reports whether entries of the directory may be fetched ahead. mu is held.
+func (n *node) listable() bool {
+	return !n.inTrash() && !n.ino.IsSnapDir() && n.c.policy.enabled(auth.Readdir) == nil
+}
+
+// decide tells the policy of an event, and begins to fetch what it asks for.
+func (p *prefetcher) decide(event func(now int64) prefetch.Batch) {
+	c := p.c
+	p.mu.Lock()
+	b := event(p.now())
+	p.mu.Unlock()
+	for _, page := range b.Pages {
+		p.spawn(func() {
+			entries, more := c.fetchPage(c.ctx, page)
+			p.decide(func(now int64) prefetch.Batch { return p.policy.Fetched(now, page, entries, more) })
+		})
+	}
+	for files := range slices.Chunk(b.Read, wire.MaxFirstChunks) {
+		p.spawn(func() { c.fetchFiles(c.ctx, files) })
+	}
+	for _, ino := range b.Write {
+		p.spawn(func() { c.fetchW(c.ctx, ino) })
+	}
+}
+
+// fetchPage returns the entries that it has cached, and whether more may follow.
+func (c *Client) fetchPage(ctx context.Context, page prefetch.Page) (entries []wire.DirEntry, more bool) {
+	n := c.table.find(page.Dir)
+	if n == nil {
+		return nil, false
+	}
+	defer n.unpin()
+	if page.After != "" {
+		return n.fetchSeries(ctx, page)
+	}
+	n.mu.Lock()
+	s := n.directory()
+	d, useful := s.ahead, (n.can(inode.R) || n.can(inode.D)) && n.listable() // else another mount may be changing it
+	s.ahead = nil
+	n.mu.Unlock()
+	if !useful {
+		return nil, false
+	}
+	if d == nil || page.First {
+		d = &Dir{c: c, n: n}
+	}
+	d.ahead = &page
+	if err := d.fetch(ctx, d.at); err != nil || len(d.page) == 0 {
+		return nil, false
+	}
+	entries, more, d.page = d.page, !d.end, nil
+	c.met.prefetchedEntries.Add(len(entries))
+	if d.at = entries[len(entries)-1].Cookie; more {
+		n.mu.Lock()
+		s.ahead = d
+		n.mu.Unlock()
+	}
+	return entries, more
+}
+
+// fetchSeries is fetchPage for numbered names.
+func (n *node) fetchSeries(ctx context.Context, page prefetch.Page) (entries []wire.DirEntry, more bool) {
+	req := &wire.ReadDir{Ino: n.ino, Max: uint32(page.Max), Ahead: true, After: page.After, Suffix: uint8(page.Suffix)}
+	var reply wire.ReadDirReply
+	err := n.c.ses.Do(n.c.ses.Requiring(ctx, wire.Release5, status.Unsupported), req, &reply, func(k *session.Call, err error) {
+		if err != nil || k.Abandoned() || len(reply.Entries) == 0 {
+			return
+		}
+		n.c.installEntries(k, &reply, true)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.grant(k, reply.DirRights, 0)
+		reply.End = !n.learnSeries(k, &reply) || reply.End
+	})
+	if err != nil || len(reply.Entries) == 0 {
+		return nil, false
+	}
+	n.c.met.prefetchedEntries.Add(len(reply.Entries))
+	return reply.Entries, !reply.End
+}
+
+// learnSeries notes the names that are not known; false: they cannot be relied on. The answer may be older than an async
+// operation, so the name of each of those must be known. mu is held.
+func (n *node) learnSeries(k *session.Call, r *wire.ReadDirReply) bool {
+	if !n.can(inode.D) || !n.fresh(k) || r.DirRights&inode.D == 0 || n.directory().forgot {
+		return false
+	}
+	for i := range r.Entries {
+		e := &r.Entries[i]
+		if _, known := n.dir.noted(e.Name); !known && !n.dir.full(n, e.Name) {
+			n.dir.put(n, e.Name, e.Attr.Ino)
+		}
+	}
+	return true
+}
+
+// unopened reports whether the node is a file that is cached under R, and of which the kernel has no pages. mu is held.
+func (n *node) unopened() bool {
+	return n.known && n.attr.Kind == inode.File && n.can(inode.R) && !n.keep && n.opens == 0 && !n.holdsW() && !n.dead
+}
+
+// fetchFiles locates the first chunks of files with one request, and reads the small ones into the cache.
+func (c *Client) fetchFiles(ctx context.Context, files []inode.Ino) {
+	var nodes, unknown []*node
+	var req wire.FirstChunks
+	for _, ino := range files {
+		n := c.table.find(ino)
+		if n == nil {
+			continue
+		}
+		n.mu.Lock()
+		if nodes = append(nodes, n); n.unopened() {
+			if _, known, _ := n.file().layout.Lookup(0); !known {
+				unknown, req.Files = append(unknown, n), append(req.Files, ino)
+			}
+		}
+		n.mu.Unlock()
+	}
+	defer unpinAll(nodes)
+	if len(unknown) > 0 {
+		var reply wire.LayoutReply
+		_ = c.ses.Do(c.ses.Requiring(ctx, wire.Release6, status.Unsupported), &req, &reply, func(k *session.Call, err error) {
+			if err == nil && !k.Abandoned() && len(reply.Chunks) == len(unknown) {
+				for i, n := range unknown {
+					n.learnFirstChunk(k, reply.Chunks[i])
+				}
+			}
+		})
+	}
+	var batch reader.Prefetch
+	for _, n := range nodes {
+		n.mu.Lock()
+		if n.unopened() {
+			batch.Add(c.reader, readFile{n})
+		}
+		n.mu.Unlock()
+	}
+	batch.Start(c.reader)
+}
+
+// learnFirstChunk takes a location from the reply to call k. A file that this mount has opened meanwhile may have been
+// written or truncated since.
+func (n *node) learnFirstChunk(k *session.Call, loc wire.ChunkLoc) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if loc.Chunk != 0 && n.unopened() && n.fresh(k) {
+		n.file().layout.Learn(loc)
+	}
+}
+
+// fetchW asks for W on a file that no other mount has cached. It goes back when it is not used.
+func (c *Client) fetchW(ctx context.Context, ino inode.Ino) {
+	n := c.table.find(ino)
+	if n == nil {
+		return
+	}
+	defer n.unpin()
+	if !c.early.ready() || c.ReadOnly() {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.removable(false) || n.making || ino.ReadOnly() || n.phase(inode.W) != caps.Absent {
+		return
+	}
+	if got, _ := n.proto.AcquireIfFree(c.ses.Requiring(ctx, wire.Release6, status.Unsupported)); got {
+		c.met.prefetchedW.Inc()
+		n.fetched = true
+		c.early.watch(n)
+		n.leave(inode.W)
+	}
+}
