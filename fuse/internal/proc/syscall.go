@@ -1,4 +1,5 @@
-// Package proc finds out from /proc what a thread does that waits for the mount. It has no state.
+// Package proc finds out from /proc what a thread does that waits for the mount. Its only state
+// is a few open files (callFiles), whose locks are leaves.
 package proc
 
 import (
