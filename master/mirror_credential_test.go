@@ -17,7 +17,7 @@ import (
 var (
 	mirrorsSession = strings.Fields("Who Clock Faults Addresses Enrol SessionOpen SessionClose Ping KnowsNotes Activity Release")
 	mirrorsRead    = strings.Fields(`Acquire Lookup ReadDir Readlink GetAttr GetXattr ListXattr Layout NextChunk
-		VerifyStripe LocateChunks`)
+		VerifyStripe LocateChunks FirstChunks`)
 	mirrorsKeep = []string{"ListDelta", wire.AskSnapList, wire.AskSnapCreate, wire.AskSnapHold, wire.AskSnapRemove}
 	mirrorsLack = append(strings.Fields(`Hold Lock LockCancel Reserve Make Link SetAttr WasRead SetXattr RemoveXattr Remove
 		Rename ReadTail SmallFiles Lease LeaseFail NewParts SealStripe Hide Commit StatFS StatDir Borrow HasRoom MakeRoom

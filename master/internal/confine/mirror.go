@@ -35,7 +35,8 @@ func (s *Session) isForMirror(req wire.Message) bool {
 	case *wire.ListXattr:
 		return m.Ino.ReadOnly()
 	case *wire.GetAttr, *wire.Readlink, *wire.Layout, *wire.NextChunk, *wire.VerifyStripe, *wire.ListDelta, *wire.LocateChunks,
-		*wire.Ping, *wire.Clock, *wire.Faults, *wire.Addresses, *wire.KnowsNotes, *wire.Activity, *wire.Release, *wire.SessionClose:
+		*wire.FirstChunks, *wire.Ping, *wire.Clock, *wire.Faults, *wire.Addresses, *wire.KnowsNotes,
+		*wire.Activity, *wire.Release, *wire.SessionClose:
 		return true
 	}
 	return false
