@@ -169,7 +169,7 @@ var rooms = map[string][]string{
 	"segment/internal/iosched":  {},
 
 	"internal/moosefs":          {"inode", "status"},
-	"internal/moosefs/transfer": {"chunk", "inode", "status", "wire", "admin", "master/state", "internal/mirror/...", "internal/moosefs/..."},
+	"internal/moosefs/transfer": {"chunk", "inode", "status", "wire", "admin", "client", "master/state", "internal/mirror/...", "internal/moosefs/..."},
 
 	"csi/cmd/varve-csi":    {"conf", "internal/keyfile", "csi/internal/..."},
 	"csi/internal/driver":  {"status", "csi/internal/volume", "csi/internal/store", "csi/internal/node"},

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/varvefs/varve/client/internal/prefetch"
@@ -24,7 +25,11 @@ func (c *Client) Lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 		return out, err
 	}
 	c.met.entryMiss.Inc()
-	return c.lookup(ctx, parent, name)
+	out, err := c.lookup(ctx, parent, name)
+	if err == nil || errors.Is(err, status.NotFound) {
+		c.prefetch.miss(p, prefetch.Lookup{Dir: parent, Name: name, Ino: out.Attr.Ino})
+	}
+	return out, err
 }
 
 func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Node, error) {
@@ -58,7 +63,6 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	if err != nil {
 		return Node{}, err
 	}
-	c.prefetch.miss(p, prefetch.Lookup{Dir: parent, Name: name, Ino: reply.Attr.Ino})
 	if !reply.Found {
 		if c.unlisted(parent, name) {
 			out.EntryTTL = 0

@@ -35,6 +35,13 @@ func Receive(ctx context.Context, c *Client, req *wire.Receive) ([]inode.Ino, er
 	return reply.Inos, nil
 }
 
+// LookupReceived is Lookup for the receiver of a mirror, in the living tree. It asks the master each time, since Receive
+// changes names there without revoking the receiver's own capabilities.
+func LookupReceived(ctx context.Context, c *Client, parent inode.Ino, name string) (inode.Ino, error) {
+	n, err := c.lookup(ctx, parent, name)
+	return n.Attr.Ino, err
+}
+
 // OpenReceived opens a file of a mirror for its receiver. Once the attempt (see wire.MirrorClaimArgs) is over, writes
 // fail, and what they have buffered is given up.
 func OpenReceived(ctx context.Context, c *Client, ino inode.Ino, attempt uint64) (*File, error) {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
@@ -39,11 +40,10 @@ func (im *Import) defineClasses(ctx context.Context) error {
 func (im *Import) resolve(ctx context.Context, p *pass, i manifest.Index) (inode.Ino, error) {
 	ino := im.Dir.Ino
 	for _, name := range p.Path(i) {
-		n, err := im.Dir.Client.Lookup(ctx, ino, name)
-		if err != nil {
+		var err error
+		if ino, err = client.LookupReceived(ctx, im.Dir.Client, ino, name); err != nil {
 			return 0, err
 		}
-		ino = n.Attr.Ino
 	}
 	return ino, nil
 }
