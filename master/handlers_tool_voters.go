@@ -136,7 +136,7 @@ const handoverLag = 256
 // chooseStandby chooses who should lead after this master: id, or else the standby that has most of the changelog. The
 // error is status.Again if waiting may help.
 func chooseStandby(id uint64, others []voters.Beat, log *journal.Status) (best *voters.Beat, err error) {
-	if err = status.Errorf(status.Again, "no standby answers"); id != 0 {
+	if err = status.Errorf(status.Again, "no standby answers ('varve status' shows which masters are down)"); id != 0 {
 		err = status.Errorf(status.Invalid, "voter %d is no master that answers", id)
 	}
 	var match uint64
