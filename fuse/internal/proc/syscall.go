@@ -1,5 +1,4 @@
-// Package proc finds out from /proc what a thread does that waits for the mount. Its only state
-// is a few open files (callFiles), whose locks are leaves.
+// Package proc finds out from /proc what a thread does that waits for the mount. It has no state.
 package proc
 
 import (
