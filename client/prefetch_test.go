@@ -111,8 +111,8 @@ func TestModesOfATreeAreChangedAsync(t *testing.T) {
 	if got := c.count("prefetched_rights"); got < treeFiles*8/10 {
 		t.Errorf("W has come ahead on %d of %d files", got, len(files))
 	}
-	if queued := c.met.early.Get(); queued < treeFiles*8/10 {
-		t.Errorf("only %d changes have kept their place among the async operations", queued)
+	if ended, open := c.early.progress(); ended+open < treeFiles*8/10 {
+		t.Errorf("only %d changes have kept their place among the async operations", ended+open)
 	}
 	for _, ino := range files {
 		if a := attr(t, other, ino); a.Mode != 0o600 {
