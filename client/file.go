@@ -124,7 +124,7 @@ func (n *node) open(flags uint32) *File {
 // newFile is open without a record for a successor. mu is held.
 func (n *node) newFile(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep, cursor: lossCursor{seq: n.loss.seq}}
-	f.late = (n.orphan || n.inTrash()) && !n.keptOpen()
+	f.late = n.unheld()
 	n.epoch.opening(n.opens == 0, n.known && !n.caps.Shared())
 	n.opens++
 	n.askedFor()

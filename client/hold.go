@@ -83,7 +83,7 @@ func HoldRemoved(ctx context.Context, c *Client, ino inode.Ino) (release func(),
 	if n.inTrash() && n.attr.Kind == inode.Dir { // it was made there
 		return nil, status.ReadOnly
 	}
-	if (n.orphan || n.inTrash()) && !n.keptOpen() {
+	if n.unheld() {
 		if err := n.askHold(ctx); err != nil {
 			return nil, err
 		}
@@ -116,6 +116,9 @@ func (n *node) askHold(ctx context.Context) error {
 func (n *node) keptOpen() bool {
 	return n.held || n.opens > 0 && (n.files.first == nil || !n.files.first.late)
 }
+
+// unheld says whether the inode has lost its last name and is not kept open. Then the master forgets its W. mu is held.
+func (n *node) unheld() bool { return (n.orphan || n.inTrash()) && !n.keptOpen() }
 
 // kernel is a Notifier whose programs can refer to an inode without opening it.
 type kernel interface {

@@ -99,6 +99,7 @@ func (n nodeOwner) Learned(changed bool) {
 		n.xattrs.clear() // an access list follows the mode, and capabilities go with a change of owner
 	}
 	n.orphan = n.attr.Nlink == 0 && !n.inTrash()
+	n.limbo = n.limbo && n.orphan
 }
 
 func (n nodeOwner) Recounted() { n.tellAttr() }

@@ -79,8 +79,7 @@ func (c *Client) releaseAll() {
 	for ino := range list {
 		n := c.table.get(ino)
 		n.mu.Lock()
-		closing := c.closing.Load()
-		wanted := !closing && (n.usedByKernel() || n.undelivered())
+		wanted := !c.closing.Load() && n.usedByKernel() || n.undelivered() // the master forgets W with the last hold
 		ok := !wanted && n.opens == 0 && n.leaving == 0 && n.early == 0
 		if ok {
 			n.told, n.held = false, false

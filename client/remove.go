@@ -282,7 +282,7 @@ func (c *Client) installGone(a *inode.Attr, orphan bool) {
 		return
 	}
 	if a.Flags&inode.Trashed != 0 {
-		n.orphan, n.held = false, false
+		n.orphan, n.held, n.limbo = false, false, false
 		n.attr.Flags |= inode.Trashed
 		n.binned(orphan)
 		return

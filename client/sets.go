@@ -24,7 +24,7 @@ const settable = wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime | wire
 
 // settable says whether attributes may be changed early. mu is held.
 func (n *node) settable() bool {
-	if !n.can(inode.W) || !n.known || n.dead || n.guarded() {
+	if !n.can(inode.W) || !n.known || n.dead || n.guarded() || n.unheld() {
 		return false
 	}
 	switch n.attr.Kind {
