@@ -47,7 +47,13 @@ func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRea
 		if err != nil {
 			return n, 0, err
 		}
-		if state.InTrash(h.NodeId) || f.notify.Prepare(ctx, &q, f.shown(h, &n.Attr)) {
+		fresh := state.InTrash(h.NodeId)
+		if !fresh {
+			if fresh, err = f.notify.Prepare(ctx, &q, f.shown(h, &n.Attr)); err != nil {
+				return n, 0, err
+			}
+		}
+		if fresh {
 			f.refreshRights(ctx, h, &n.Attr)
 			return n, q.Answer(f.attrTTL(&n)), nil
 		}

@@ -41,7 +41,7 @@ func (f *fileSystem) refreshRights(ctx *transport.Request, h *gofuse.InHeader, a
 	}
 	// If the caller holds the inode's lock, the refresh would follow its call, and keep the mount busy.
 	if ctx.Waits(); proc.HoldsNoFileLock(h.Pid) || f.barriers.begin(h.NodeId).passed() {
-		f.notify.Refresh(ctx, a.Ino, h)
+		f.notify.Refresh(ctx, f.shown(h, a), h)
 		f.copies.Refreshed(a)
 	}
 }

@@ -74,7 +74,7 @@ func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader
 		return
 	}
 	if _, known := proc.TruncatesInWrite(h.Pid); !known {
-		f.notify.Refresh(ctx, a.Ino, h)
+		f.notify.Refresh(ctx, f.shown(h, a), h)
 	}
 }
 

@@ -18,7 +18,10 @@ import (
 // prepare gives the kernel the size and mode of an open file, ahead of the answer to q (see package isize). It returns n,
 // which was loaded for q, or later attributes.
 func (f *fileSystem) prepare(ctx context.Context, q *cache.Question, n client.Node) (_ client.Node, err error) {
-	for err == nil && !f.notify.Prepare(ctx, q, f.shown(q.Asker, &n.Attr)) {
+	for err == nil {
+		if fresh, err := f.notify.Prepare(ctx, q, f.shown(q.Asker, &n.Attr)); fresh || err != nil {
+			return n, err
+		}
 		n, err = f.client.GetAttr(ctx, n.Attr.Ino)
 	}
 	return n, err

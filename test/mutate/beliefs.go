@@ -26,4 +26,6 @@ var beliefMutations = []aimed{
 		"return s.Unchecked || ", "return true || "}, onMounts("^TestTwoMounts$/ModeBesideWriter")},
 	{mutation{"belief-async-read", "an asynchronous read raises the size over a cached append", "fuse/internal/cache/readers.go",
 		"	q.forRead = true\n", ""}, onMounts("^TestTwoMounts$/AsyncReadsOfLog")},
+	{mutation{"belief-stalled-append", "the size is raised over a cached append that takes long", "fuse/internal/cache/refresh.go",
+		" && c.measure() == a.Size && q.o.sizeNow().Harmless(a)", ""}, onMounts("^TestCallsBesideStalledAppend$")},
 }

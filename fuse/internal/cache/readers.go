@@ -78,7 +78,7 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 		}
 		return !known || now-since[thread] >= graceTime
 	}
-	poll(ctx, nil, Patience, func() bool {
+	poll(ctx, nil, forever, func() bool {
 		readers = slices.DeleteFunc(readers, wentOn)
 		return len(readers) == 0
 	})
@@ -87,25 +87,5 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 	o.threads.readers = slices.DeleteFunc(o.threads.readers, func(t uint32) bool { return slices.Contains(ended, t) })
 	if o.pages.pending == 0 { // else a drop can take the page at any time
 		o.size.Drained(dropped)
-	}
-}
-
-// poll waits for something in the kernel that sends no signal: until holds is true or done is closed, and at most for
-// limit. The end of ctx does not end it: the step is also for the sake of other programs.
-func poll(ctx context.Context, done <-chan struct{}, limit time.Duration, holds func() bool) {
-	const shortest, longest = 50 * time.Microsecond, 5 * time.Millisecond
-	for begin, pause := time.Now(), shortest; !holds(); pause = min(2*pause, longest) {
-		if time.Since(begin) > limit {
-			return
-		}
-		if caller.Waits(ctx); done == nil && pause < time.Millisecond { // no timer is that short
-			_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(pause))), nil)
-			continue
-		}
-		select {
-		case <-done:
-			return
-		case <-time.After(pause):
-		}
 	}
 }

@@ -3,7 +3,6 @@ package cache
 import (
 	"context"
 	"errors"
-	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -210,34 +209,47 @@ func (c *OwnCall) busy() bool {
 func (c *OwnCall) blocked() bool { return !c.sealed.Load() && !c.busy() && !c.sealed.Load() }
 
 // Refresh makes the kernel take the attributes of a file, which need not be open, unless the asker holds its lock.
-func (n *Invalidator) Refresh(ctx context.Context, ino inode.Ino, asker *gofuse.InHeader) {
-	o := n.Inodes.Open(ino)
+func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofuse.InHeader) {
+	o := n.Inodes.Open(attr.Ino)
 	defer n.Inodes.Close(o)
-	n.refreshFor(ctx, &Question{Asker: asker, o: o})
+	_ = n.refreshFor(ctx, &Question{Asker: asker, o: o}, attrOf(attr)) // the request meets the end of ctx, too
 }
 
-// refreshFor is isize.Refresh for attributes. It gives up if the asker itself may hold the inode's lock, as for SEEK_END.
-func (n *Invalidator) refreshFor(ctx context.Context, q *Question) bool {
-	c := n.startCall(q.o, isize.SetAttr, q.Asker)
-	unlocked := sync.OnceValue(func() bool {
-		return q.kind == isize.Unlocked || proc.HoldsNoFileLock(q.Asker.Pid) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
+// refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold
+// that, as for SEEK_END.
+//
+// An open(2) holds it, too, while overlayfs copies a file up. No other mount changes that file, so the kernel has a
+// already. That ends a long wait.
+func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr) error {
+	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker), time.Now(), q.kind == isize.Unlocked
+	err := pollUntil(ctx, c.done, func() bool {
+		if !c.blocked() || q.o.sizeNow().Changing() || !unlocked && proc.Runnable(q.Asker.Pid) { // /proc would not tell
+			return c.over()
+		}
+		unlocked = unlocked || q.holdsNoLock()
+		return !unlocked || time.Since(begin) > Patience && c.measure() == a.Size && q.o.sizeNow().Harmless(a)
 	})
-	poll(ctx, c.done, Patience, func() bool { return c.blocked() && !q.o.sizeNow().Changing() && !unlocked() })
 	if !c.over() {
 		q.queued = c
-		return false
+	} else if c.err == nil {
+		q.size.Ready()
 	}
-	return c.err == nil
+	return err
+}
+
+// holdsNoLock says whether /proc shows that the asker does not hold the inode's lock.
+func (q *Question) holdsNoLock() bool {
+	return proc.HoldsNoFileLock(q.Asker.Pid) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
 }
 
 // raiseForRead is isize.Refresh for a READ. The holder of the inode's lock may be waiting for its pages, and so may the
 // call, once it has set the size.
-func (n *Invalidator) raiseForRead(ctx context.Context, io *PageIO, end int64) {
+func (n *Invalidator) raiseForRead(ctx context.Context, io *PageIO, end int64) error {
 	c := n.startCall(io.open, isize.SetAttr, &io.asker)
-	poll(ctx, c.done, Patience, func() bool {
+	return pollUntil(ctx, c.done, func() bool {
 		s := io.open.sizeNow()
 		low, _ := s.Bounds()
-		return low >= end || s.Clearing() || c.answered.Load() != nil || c.blocked()
+		return low >= end || s.Clearing() || c.answered.Load() != nil || c.blocked() || c.over()
 	})
 }
 
@@ -253,7 +265,7 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 	lowered := func() bool { return o.sizeNow().Lowered(&io.size, end) }
 	unreachable := func() bool { return last != refresh && last.over() && last.err != nil }
 	var done bool
-	poll(ctx, nil, math.MaxInt64, func() bool {
+	poll(ctx, nil, forever, func() bool {
 		size = min(refresh.measure(), last.measure())
 		if done = lowered(); done || unreachable() || ctx.Err() != nil {
 			return true

@@ -23,35 +23,36 @@ func (o *Inode) sizeNow() *isize.State {
 	return new(o.size)
 }
 
-// Prepare precedes an answer with the attributes that were loaded for q. If it returns false they must be loaded again.
-func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr) bool {
+// Prepare precedes an answer with the attributes that were loaded for q. Unless they are fresh they must be loaded again.
+//
+// No step is skipped because it takes long: the size would change under a program that has merely stalled. If ctx ends
+// first, Prepare fails, and the kernel must not get the attributes.
+func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr) (fresh bool, err error) {
 	o, a := n.Inodes.Get(attr.Ino), attrOf(attr)
 	if o == nil {
-		return true
+		return true, nil
 	}
 	if o != q.o { // it was opened meanwhile
 		*q = o.question(q.kind, q.Asker)
-		return false
+		return false, nil
 	}
-	for {
+	for err == nil {
 		switch n.nextStep(ctx, q, a) {
 		case isize.Answer:
 			if c := q.queued; c != nil && c.sealed.Load() && o.MayEndBefore(a.Size) {
 				// It has got the lock, so the asker has not. It may set a size from before a was loaded.
-				n.refreshFor(ctx, &Question{Asker: q.Asker, kind: isize.Unlocked, o: o})
+				err = n.refreshFor(ctx, &Question{Asker: q.Asker, kind: isize.Unlocked, o: o}, a)
 			}
-			return q.kind != isize.SetAttr && q.kind != isize.Truncate || q.commit(a)
+			return q.kind != isize.SetAttr && q.kind != isize.Truncate || q.commit(a), err
 		case isize.Reload:
-			return false
+			return false, nil
 		case isize.Refresh:
-			if n.refreshFor(ctx, q) {
-				q.size.Ready()
-			}
+			err = n.refreshFor(ctx, q, a)
 		case isize.Revalidate:
 			r := n.startCall(o, isize.Revalidation, q.Asker)
-			poll(ctx, r.done, Patience, func() bool { return false })
+			err = pollUntil(ctx, r.done, r.over)
 		case isize.Wait:
-			poll(ctx, nil, Patience, func() bool { return !o.sizeNow().Clearing() })
+			err = q.awaitCleared(ctx)
 		case isize.Drop:
 			low, _ := o.sizeNow().Bounds()
 			n.dropCached(ctx, o, Span{low, isize.Max})
@@ -60,6 +61,18 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 		default:
 		}
 	}
+	return false, err
+}
+
+// awaitCleared is isize.Wait. After it has cleared its page a Revalidate writes the dirty ones, and for that it waits
+// until a truncation is over.
+func (q *Question) awaitCleared(ctx context.Context) error {
+	cleared := func() bool { return !q.o.sizeNow().Clearing() }
+	if (q.kind == isize.Truncate || q.kind == isize.Locked) && q.o.MayBeMapped() {
+		poll(ctx, nil, Patience, cleared)
+		return nil
+	}
+	return pollUntil(ctx, nil, cleared)
 }
 
 // nextStep returns the next step for q. If that is Raise, it has taken it.
@@ -147,7 +160,9 @@ func (n *Invalidator) PrepareRead(ctx context.Context, io *PageIO, bytes int) (f
 				return false, false
 			}
 		case isize.Refresh:
-			n.raiseForRead(ctx, io, end)
+			if n.raiseForRead(ctx, io, end) != nil {
+				return false, false
+			}
 		case isize.Wait:
 			poll(ctx, nil, nearPatience, func() bool { return !io.open.sizeNow().Clearing() })
 		case isize.Refuse:
@@ -208,14 +223,18 @@ func (n *Invalidator) dropCached(ctx context.Context, o *Inode, s Span) {
 		return
 	}
 	caller.Waits(ctx)
-	if n.Pages(o, s); o.writesBack(s) { // those pages can still be read
-		poll(ctx, nil, Patience, func() bool { return !o.writesBack(s) })
+	n.Pages(o, s)
+	if writes := o.writeBacks(s); len(writes) > 0 { // those pages can still be read
+		poll(ctx, nil, forever, func() bool {
+			return !slices.ContainsFunc(o.writeBacks(s), func(w *PageIO) bool { return slices.Contains(writes, w) })
+		})
 		n.Pages(o, s)
 	}
 }
 
-func (o *Inode) writesBack(s Span) bool {
+// writeBacks returns the WRITEs of mapped pages in s that are not answered yet.
+func (o *Inode) writeBacks(s Span) []*PageIO {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.ContainsFunc(o.pages.writes, func(w *PageIO) bool { return w.mapped && w.overlaps(s) })
+	return slices.DeleteFunc(slices.Clone(o.pages.writes), func(w *PageIO) bool { return !w.mapped || !w.overlaps(s) })
 }

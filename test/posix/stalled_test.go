@@ -1,0 +1,107 @@
+package posix_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/rig"
+)
+
+// A cached append has taken the kernel's size, and stalls before it copies its record there. Another mount has appended
+// meanwhile. However long that lasts, no call may raise the size: readers would get the record in the wrong place.
+func TestCallsBesideStalledAppend(t *testing.T) {
+	const first, other, stalled = "first\n", "other\n", "stalled\n"
+	c := rig.Start(t, rig.Options{Servers: 1})
+	here, there, source := c.Mount(t), c.MountWith(t, rig.MountOptions{}), c.MountWith(t, rig.MountOptions{})
+	write(t, filepath.Join(source.Dir, "record"), stalled)
+	calls := map[string]func(*os.File) error{
+		"read":  func(*os.File) error { return nil },
+		"fstat": func(f *os.File) error { _, err := f.Stat(); return err },
+		"open":  func(f *os.File) error { return openAnd(f.Name(), os.O_RDONLY, func(*os.File) error { return nil }) },
+		"flock": func(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_SH) },
+	}
+	logs, record := map[string]*os.File{}, mapUnread(t, filepath.Join(source.Dir, "record"), len(stalled))
+	for name := range calls {
+		write(t, filepath.Join(here, name), first)
+		logs[name] = open(t, filepath.Join(here, name), os.O_RDWR) // O_APPEND would bypass the page cache
+		must(t, openAnd(filepath.Join(there.Dir, name), os.O_WRONLY|os.O_APPEND, func(f *os.File) error {
+			_, err := f.WriteString(other)
+			return err
+		}))
+	}
+
+	thawSource := source.Freeze()
+	var appenders, callers sync.WaitGroup
+	var over atomic.Bool
+	for name, call := range calls {
+		f := logs[name]
+		awaitSleep(t, &appenders, func() {
+			if _, err := unix.Pwritev2(int(f.Fd()), [][]byte{record}, 0, unix.RWF_APPEND); err != nil {
+				t.Error(name, err)
+			}
+		})
+		callers.Go(func() {
+			err := call(f)
+			for text, n := make([]byte, 100), 0; err == nil && !over.Load(); time.Sleep(time.Millisecond) {
+				if n, err = unix.Pread(int(f.Fd()), text, 0); err == nil && !strings.HasPrefix(first+other+stalled, string(text[:n])) {
+					t.Errorf("after %s: read %q", name, text[:n])
+					return
+				}
+			}
+			if err != nil {
+				t.Error(name, err)
+			}
+		})
+	}
+	time.Sleep(3 * time.Second) // longer than the mount waits for a kernel that is stuck
+	for name, f := range logs {
+		want(t, "the kernel's size beside "+name, kernelSize(t, f), int64(len(first)))
+	}
+	thawThere := there.Freeze() // the records stay in their pages until it gives the files up
+	thawSource()
+	time.Sleep(200 * time.Millisecond)
+	thawThere()
+	appenders.Wait()
+	over.Store(true)
+	callers.Wait()
+	for name := range calls {
+		wantText(t, filepath.Join(here, name), first+other+stalled)
+	}
+}
+
+// mapUnread maps a file of which the kernel has no page.
+func mapUnread(t *testing.T, path string, size int) (data []byte) {
+	must(t, openAnd(path, os.O_RDONLY, func(f *os.File) (err error) {
+		if data, err = unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ, unix.MAP_SHARED); err != nil {
+			return err
+		}
+		return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+	}))
+	t.Cleanup(func() { must(t, unix.Munmap(data)) })
+	return data
+}
+
+// awaitSleep runs a write in the background, and returns when that waits for a page.
+func awaitSleep(t *testing.T, group *sync.WaitGroup, write func()) {
+	thread := make(chan int)
+	group.Go(func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		thread <- unix.Gettid()
+		write()
+	})
+	stat := fmt.Sprintf("/proc/self/task/%d/stat", <-thread)
+	rig.Eventually(t, "the write stalls", func() bool {
+		line, _ := os.ReadFile(stat)
+		return strings.Contains(string(line), ") D ")
+	})
+}
