@@ -132,6 +132,7 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 	case first && !unchecked:
 		q := f.inodes.Question(h.Ino, isize.Locked, in)
 		_, _ = f.prepare(ctx, &q, client.Node{Attr: a}) // the program's next call meets an error, too
+	case flags == 0: // without even O_LARGEFILE: the kernel's own open for chattr(1), which holds the inode's lock
 	default:
 		f.catchUp(ctx, h.Ino, in)
 	}

@@ -1,6 +1,7 @@
 package posix_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,6 +28,14 @@ func TestCallsBesideStalledAppend(t *testing.T) {
 		"read":  func(*os.File) error { return nil },
 		"fstat": func(f *os.File) error { _, err := f.Stat(); return err },
 		"open":  func(f *os.File) error { return openAnd(f.Name(), os.O_RDONLY, func(*os.File) error { return nil }) },
+		"inotify": func(f *os.File) error {
+			fd, err := unix.InotifyInit1(unix.IN_CLOEXEC)
+			if err != nil {
+				return err
+			}
+			_, err = unix.InotifyAddWatch(fd, f.Name(), unix.IN_MODIFY)
+			return errors.Join(err, unix.Close(fd))
+		},
 		"flock": func(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_SH) },
 	}
 	logs, record := map[string]*os.File{}, mapUnread(t, filepath.Join(source.Dir, "record"), len(stalled))
@@ -90,18 +99,72 @@ func mapUnread(t *testing.T, path string, size int) (data []byte) {
 	return data
 }
 
-// awaitSleep runs a write in the background, and returns when that waits for a page.
-func awaitSleep(t *testing.T, group *sync.WaitGroup, write func()) {
+// awaitSleep runs a call in the background, and returns when that waits for a page.
+func awaitSleep(t *testing.T, group *sync.WaitGroup, call func()) {
 	thread := make(chan int)
 	group.Go(func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		thread <- unix.Gettid()
-		write()
+		call()
 	})
 	stat := fmt.Sprintf("/proc/self/task/%d/stat", <-thread)
-	rig.Eventually(t, "the write stalls", func() bool {
+	rig.Eventually(t, "the call stalls", func() bool {
 		line, _ := os.ReadFile(stat)
 		return strings.Contains(string(line), ") D ")
 	})
+}
+
+// The kernel has locked a page for a READ that it cannot send yet. A revocation gives up waiting for that page, and so
+// has not dropped those behind it. fstat must wait for them.
+func TestStatBehindStalledDrop(t *testing.T) {
+	const page = 4096
+	c := rig.Start(t, rig.Options{Servers: 1})
+	here, there := c.MountWith(t, rig.MountOptions{Options: "max_background=1"}).Dir, c.Mount(t)
+	files := map[string]*os.File{}
+	for _, name := range []string{"slow", "changed"} {
+		must(t, openAnd(filepath.Join(there, name), os.O_WRONLY|os.O_CREATE, func(f *os.File) error {
+			_, err := f.WriteString(strings.Repeat("o", 512*page))
+			return errors.Join(err, f.Sync())
+		}))
+		files[name] = open(t, filepath.Join(here, name), os.O_RDONLY)
+		must(t, unix.Fadvise(int(files[name].Fd()), 0, 0, unix.FADV_RANDOM))
+	}
+	readPage := func(name string, index int64) string {
+		text := make([]byte, 3)
+		if _, err := unix.Pread(int(files[name].Fd()), text, index*page); err != nil {
+			t.Error(name, err)
+		}
+		return string(text)
+	}
+	readPage("slow", 300) // the other mount gives its files up
+	want(t, "before", readPage("changed", 300), "ooo")
+	writer := open(t, filepath.Join(there, "changed"), os.O_WRONLY)
+
+	must(t, c.Servers[0].Signal(unix.SIGSTOP))
+	thaw := func() { _ = c.Servers[0].Signal(unix.SIGCONT) }
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer thaw()
+	awaitSleep(t, &readers, func() { readPage("slow", 0) })
+	awaitSleep(t, &readers, func() { readPage("changed", 0) })
+	_, err := writer.WriteAt([]byte("new"), 300*page)
+	must(t, err)
+	defer time.AfterFunc(500*time.Millisecond, thaw).Stop()
+	_, err = files["changed"].Stat()
+	must(t, err)
+	want(t, "after fstat", readPage("changed", 300), "new")
+}
+
+// For chattr the kernel opens a file while it holds its lock.
+func TestFlagsOfFileThatHasGrown(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	a, b := pair{c.Mount(t), c.Mount(t)}.at("log")
+	f := open(t, a, os.O_RDWR|os.O_CREATE)
+	write(t, b, "grown")
+	finishes(t, func() {
+		const appendOnly = 0x20
+		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, appendOnly) // it only has to return
+	})
+	wantText(t, a, "grown")
 }

@@ -24,6 +24,9 @@ func TestReloadDuringCopyUp(t *testing.T) {
 	file := open(t, source.Mount(t)+"/file", os.O_CREATE|os.O_WRONLY)
 	_, err := file.WriteString("lower\n")
 	must(t, err)
+	const acl = "\x02\x00\x00\x00" + "\x01\x00\x06\x00\xff\xff\xff\xff" + "\x02\x00\x06\x00\x01\x00\x00\x00" +
+		"\x04\x00\x04\x00\xff\xff\xff\xff" + "\x10\x00\x06\x00\xff\xff\xff\xff" + "\x20\x00\x04\x00\xff\xff\xff\xff"
+	must(t, unix.Fsetxattr(int(file.Fd()), "system.posix_acl_access", []byte(acl), 0)) // its copy changes the mode
 	must(t, unix.Fsetxattr(int(file.Fd()), "user.a", []byte("b"), 0))
 	must(t, file.Sync())
 	must(t, file.Close())

@@ -34,7 +34,8 @@ type Inode struct {
 
 	Locks state.LockOwners
 
-	trashPages atomic.Bool // see trash.go
+	trashPages atomic.Bool  // see trash.go
+	overdue    atomic.Int32 // drops that nobody waits for any more; attributes are held back until they are done
 
 	raising sync.RWMutex // read-locked during an isize.Raise
 

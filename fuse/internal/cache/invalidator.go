@@ -252,6 +252,9 @@ func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice
 		return
 	}
 	n.log.Warn("kernel does not take a notification", "inode", o.ino)
+	o.overdue.Add(1)
+	d.Then(func() { o.overdue.Add(-1) })
+	n.Attr(o.ino)
 }
 
 // dropAll drops pages, each part by itself.

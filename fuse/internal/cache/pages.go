@@ -156,6 +156,13 @@ func (io *PageIO) Fetched(bytes int) bool {
 	return io.nextStep(io.Off+int64(bytes), true) == isize.Answer
 }
 
+// outdated says whether the bytes of a READ must be fetched again.
+func (io *PageIO) outdated() bool {
+	io.open.mu.Lock()
+	defer io.open.mu.Unlock()
+	return io.drops != io.open.pages.drops
+}
+
 // nextStep returns that of a READ which has the bytes up to end. With peek, the caller takes none but Answer.
 func (io *PageIO) nextStep(end int64, peek bool) isize.Step {
 	o := io.open

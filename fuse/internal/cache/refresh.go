@@ -218,16 +218,16 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 // refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold
 // that, as for SEEK_END.
 //
-// An open(2) holds it, too, while overlayfs copies a file up. No other mount changes that file, so the kernel has a
-// already. That ends a long wait.
+// An open(2) holds it, too, while overlayfs copies a file up. No other mount changes that file, so the kernel has its
+// size already. That ends a long wait.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr) error {
 	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker), time.Now(), q.kind == isize.Unlocked
 	err := pollUntil(ctx, c.done, func() bool {
 		if !c.blocked() || q.o.sizeNow().Changing() || !unlocked && proc.Runnable(q.Asker.Pid) { // /proc would not tell
 			return c.over()
 		}
-		unlocked = unlocked || q.holdsNoLock()
-		return !unlocked || time.Since(begin) > Patience && c.measure() == a.Size && q.o.sizeNow().Harmless(a)
+		unlocked = unlocked || q.holdsNoLock(a.Mode)
+		return !unlocked || time.Since(begin) > Patience && c.measure() == a.Size
 	})
 	if !c.over() {
 		q.queued = c
@@ -238,8 +238,8 @@ func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr)
 }
 
 // holdsNoLock says whether /proc shows that the asker does not hold the inode's lock.
-func (q *Question) holdsNoLock() bool {
-	return proc.HoldsNoFileLock(q.Asker.Pid) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
+func (q *Question) holdsNoLock(mode uint32) bool {
+	return proc.HoldsNoFileLock(q.Asker.Pid, mode) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
 }
 
 // raiseForRead is isize.Refresh for a READ. The holder of the inode's lock may be waiting for its pages, and so may the
@@ -259,15 +259,18 @@ const lockPatience = 5 * time.Millisecond
 // lower is isize.Lower. It fails if a write that extends the file waits for a page of the READ: until that write is over,
 // the kernel takes no size.
 func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
-	o, size, progress := io.open, int64(isize.Max), time.Now()
+	o, size, begin, progress := io.open, int64(isize.Max), time.Now(), time.Now()
 	refresh := n.startCall(o, isize.SetAttr, &io.asker)
 	last := refresh
-	lowered := func() bool { return o.sizeNow().Lowered(&io.size, end) }
+	lowered := func() bool { return io.outdated() || o.sizeNow().Lowered(&io.size, end) }
 	unreachable := func() bool { return last != refresh && last.over() && last.err != nil }
 	var done bool
 	poll(ctx, nil, forever, func() bool {
 		size = min(refresh.measure(), last.measure())
 		if done = lowered(); done || unreachable() || ctx.Err() != nil {
+			return true
+		}
+		if time.Since(begin) > Patience && o.sizeNow().Clearing() { // the Refresh may wait for that, and that for these pages
 			return true
 		}
 		if o.sizeNow().Changing() || refresh.busy() {

@@ -3,6 +3,7 @@ package cache
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/fuse/internal/isize"
@@ -37,6 +38,9 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 		return false, nil
 	}
 	for err == nil {
+		if err = q.awaitOverdue(ctx); err != nil {
+			break
+		}
 		switch n.nextStep(ctx, q, a) {
 		case isize.Answer:
 			if c := q.queued; c != nil && c.sealed.Load() && o.MayEndBefore(a.Size) {
@@ -64,15 +68,23 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 	return false, err
 }
 
+// awaitOverdue keeps a program that asks from finding pages which an overdue drop has yet to reach.
+func (q *Question) awaitOverdue(ctx context.Context) error {
+	if q.kind != isize.Stat && q.kind != isize.Unlocked {
+		return nil
+	}
+	return pollUntil(ctx, nil, func() bool { return q.o.overdue.Load() == 0 })
+}
+
 // awaitCleared is isize.Wait. After it has cleared its page a Revalidate writes the dirty ones, and for that it waits
 // until a truncation is over.
 func (q *Question) awaitCleared(ctx context.Context) error {
-	cleared := func() bool { return !q.o.sizeNow().Clearing() }
-	if (q.kind == isize.Truncate || q.kind == isize.Locked) && q.o.MayBeMapped() {
-		poll(ctx, nil, Patience, cleared)
-		return nil
-	}
-	return pollUntil(ctx, nil, cleared)
+	begin, truncates := time.Now(), (q.kind == isize.Truncate || q.kind == isize.Locked) && q.o.MayBeMapped()
+	return pollUntil(ctx, nil, func() bool {
+		q.o.mu.Lock()
+		defer q.o.mu.Unlock()
+		return !q.o.size.Clearing() || truncates && time.Since(begin) > Patience && len(q.o.pages.held()) == 0
+	})
 }
 
 // nextStep returns the next step for q. If that is Raise, it has taken it.
