@@ -23,7 +23,7 @@ func TestOptimisationsCanBeDisabled(t *testing.T) {
 		"async":      {optim.Async, 0, removalIsAsync},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cl := startCluster(t, 1, false)
+			cl := startLongLeased(t, 1)
 			dirs, files := linkedDirs(t, cl, 3, 16)
 			filler := cl.connect(nil)
 			for _, ino := range files {

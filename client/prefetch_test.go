@@ -6,6 +6,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -25,8 +26,14 @@ func (c *cluster) connectTwo() (a, b *Client) {
 	return c.connect(inside), c.connect(inside)
 }
 
+// startLongLeased is startCluster with a lease that no busy machine lets run out: the prefetcher would drop its work.
+func startLongLeased(t *testing.T, n int) *cluster {
+	t.Parallel()
+	return newLeased(t, n, false, nil, time.Hour)
+}
+
 // watchPrefetch stops the clock of a new client's prefetcher, so that a busy machine is no pause of a program. idle waits
-// until the requests to the master are answered and those to chunkservers are sent.
+// until the requests to the master are answered and those to chunkservers are sent. W that has come is kept.
 func watchPrefetch(c *Client) (idle func()) {
 	var work sync.WaitGroup
 	c.prefetch.now = func() int64 { return 0 }
@@ -34,7 +41,16 @@ func watchPrefetch(c *Client) (idle func()) {
 		work.Go(f)
 		return true
 	}
-	return work.Wait
+	return func() {
+		work.Wait()
+		for _, n := range c.table.all() {
+			if n.mu.Lock(); n.fetched {
+				n.used = c.now() + int64(time.Hour)
+			}
+			n.mu.Unlock()
+			n.unpin()
+		}
+	}
 }
 
 // walk visits the files of a tree as find does.
@@ -73,7 +89,7 @@ const treeDirs, treeFiles = 20, 20 * 10
 
 // makeTree has a mount, which then ends, make /new with treeDirs directories. It returns those and their files.
 func makeTree(t *testing.T) (connect func() *Client, dirs, files []inode.Ino) {
-	cl := startCluster(t, 2, false)
+	cl := startLongLeased(t, 2)
 	maker, _ := cl.connectTwo()
 	for i := range treeDirs {
 		dir, err := maker.Make(bg, wire.Make{Parent: maker.Root(), Name: fmt.Sprint("d", i), What: inode.Dir, Mode: 0o755})
@@ -172,7 +188,7 @@ func TestPrefetchIsNotNoticed(t *testing.T) {
 // walkSeries has a mount read the first files of a series that another has made, and returns both. Each step waits for
 // the entries that are being fetched.
 func walkSeries(t *testing.T, files, read int) (maker, walker *Client) {
-	cl := startCluster(t, 2, false)
+	cl := startLongLeased(t, 2)
 	maker, walker = cl.connectTwo()
 	for i := range files {
 		f := create(t, maker, fmt.Sprint("f", i, ".h5"))

@@ -105,7 +105,7 @@ func (c *Client) releaseAll() {
 		n.mu.Lock()
 		n.leaving--
 		n.cond.Broadcast()
-		limbo := n.limbo
+		limbo := n.limbo || n.orphan && n.opens == 0 && !n.dead && n.data != nil && n.data.Pending() // the kernel has used it
 		if n.orphan && n.opens == 0 && !limbo && !n.dead {
 			n.bury()
 		}

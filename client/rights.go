@@ -55,7 +55,7 @@ func (n *node) phase(r inode.Rights) caps.Phase { return n.proto.Phase(r) }
 
 // awaitAsked waits for the answer to a request for W that is in work. mu is held.
 func (n *node) awaitAsked(ctx context.Context) {
-	for n.phase(inode.W) == caps.Asked && n.await(ctx) == nil {
+	for n.caps.Asking(inode.W) && n.await(ctx) == nil {
 	}
 }
 

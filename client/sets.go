@@ -24,7 +24,10 @@ const settable = wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime | wire
 
 // settable says whether attributes may be changed early. mu is held.
 func (n *node) settable() bool {
-	if !n.can(inode.W) || !n.known || n.dead || n.guarded() || n.unheld() {
+	if !n.can(inode.W) || !n.known || n.dead || n.guarded() {
+		return false
+	}
+	if n.unheld() || n.leaving > 0 && n.attr.Nlink <= 1 { // it may be about to be
 		return false
 	}
 	switch n.attr.Kind {

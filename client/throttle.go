@@ -106,14 +106,17 @@ func (c *Client) unthrottleAfter(conn *link.Conn) {
 		c.resizeBuffers()
 	}
 	t.mu.Unlock()
-	// The callback runs on the read goroutine, as serveThrottle does. Without an answer the limits stay.
-	_ = c.ses.Do(c.ctx, &wire.StatFS{}, &wire.StatFSReply{}, func(_ *session.Call, err error) {
+	forget := func(_ *session.Call, err error) { // on the read goroutine, as serveThrottle
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if err == nil && t.conn == nil {
 			t.setRates(auth.Rates{})
 		}
-	})
+	}
+	for again := true; again; {
+		err := c.ses.Do(c.ctx, &wire.StatFS{}, &wire.StatFSReply{}, forget)
+		again = status.CodeOf(err) == status.Timeout && c.sleep(c.ctx, tick)
+	}
 }
 
 // setRates follows the master's word. mu is held.

@@ -3,7 +3,6 @@ package reader
 import (
 	"bytes"
 	"slices"
-	"time"
 
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/link"
@@ -52,24 +51,26 @@ func (p *Prefetch) Start(r *Reader) {
 	for _, conn := range conns {
 		conn.Flush()
 	}
-	if files := p.files; len(files) > 0 && !r.cfg.Go(func() { r.collectFiles(files) }) {
-		r.collectFiles(files)
+	byServer := map[*servers.Server][]prefetched{} // one that has stalled must not hold up the files of the others
+	for _, f := range p.files {
+		byServer[f.asked.order[0]] = append(byServer[f.asked.order[0]], f)
+	}
+	for first, files := range byServer {
+		if !r.cfg.Go(func() { r.collectFiles(first, files) }) {
+			r.collectFiles(first, files)
+		}
 	}
 }
 
-// collectFiles waits for the answers. A read of a file that has failed here asks again by itself. When patience
-// has run out with a chunkserver, the remaining files do not wait for it.
-func (r *Reader) collectFiles(files []prefetched) {
-	var late []*servers.Server
+// collectFiles waits for the answers of the chunkserver that was asked first. A read of a file that has failed here asks
+// again by itself. When patience has run out with that chunkserver, the remaining files do not wait for it.
+func (r *Reader) collectFiles(first *servers.Server, files []prefetched) {
+	patience := hedgeAfter(first)
 	for _, f := range files {
 		var p piece
-		first, patience := f.asked.order[0], time.Duration(0)
-		if !slices.Contains(late, first) {
-			patience = hedgeAfter(first)
-		}
 		reply, err := f.asked.wait(r.ctx, patience)
-		if f.asked.overtaken && patience > 0 {
-			late = append(late, first)
+		if f.asked.overtaken {
+			patience = 0
 		}
 		if err == nil {
 			p.data = bytes.Clone(reply.Data)

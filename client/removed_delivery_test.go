@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -23,33 +24,26 @@ func newTrashedFile(t *testing.T) trashedFile {
 	f.master = startProxy(t, f.cluster.ClientAddr)
 	c := f.cluster.connect(func(cfg *Config) { cfg.Masters = []string{f.master.ln.Addr().String()} })
 	_, err := c.SetAttr(bg, c.Root(), wire.SetAttr{Valid: inode.SetTrash, Trash: 3600})
-	f.must(err)
+	noError(t, err)
 	f.dir = alone(t, c, "d")
 	_, f.File, err = c.Create(bg, wire.Make{Parent: f.dir, Name: "f", Mode: 0o644}, syscall.O_RDWR)
-	f.must(err)
-	f.must(c.early.drain(bg))
+	noError(t, err)
+	noError(t, c.early.drain(bg))
 	return f
-}
-
-func (f trashedFile) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
 }
 
 // removeAnd runs then before the master's answer to the removal has arrived.
 func (f trashedFile) removeAnd(then func()) {
 	f.master.late.Lock()
 	defer f.master.late.Unlock()
-	f.must(f.c.Remove(bg, f.dir, "f", false))
+	noError(f.t, f.c.Remove(bg, f.dir, "f", false))
 	then()
 }
 
 // endLease leaves W without a lease, for whose sake the master would keep it.
 func (f trashedFile) endLease() {
 	f.c.Inform(bg, f.Ino())
-	f.must(f.n.enter(bg, inode.W))
+	noError(f.t, f.n.enter(bg, inode.W))
 	f.n.leave(inode.W)
 	f.n.mu.Unlock()
 }
@@ -69,16 +63,16 @@ func (f trashedFile) delivered() *Client {
 		lost, _ = f.n.data.Failure()
 		return !f.n.data.Pending()
 	})
-	f.must(lost)
+	noError(f.t, lost)
 	return f.cluster.connect(nil)
 }
 
 func TestTrashGetsFileClosedDuringItsRemoval(t *testing.T) {
 	f := newTrashedFile(t)
 	write(t, f.File, []byte("kept"), 0)
-	f.removeAnd(func() { f.must(f.Close()) })
+	f.removeAnd(func() { noError(t, f.Close()) })
 	other, err := f.delivered().OpenFile(bg, f.Ino(), syscall.O_RDONLY)
-	f.must(err)
+	noError(t, err)
 	if got := string(read(t, other, 0, 100)); got != "kept" {
 		t.Errorf("the trash has %q", got)
 	}
@@ -88,20 +82,14 @@ func TestUnmountHoldsTrashedFileUntilItIsDelivered(t *testing.T) {
 	f := newTrashedFile(t)
 	f.endLease()
 	f.removeAnd(func() {})
-	f.must(f.c.early.drain(bg))
-	eventually(t, "no Commit can leave", func() bool {
-		f.n.mu.Lock()
-		defer f.n.mu.Unlock()
-		return f.n.data.Claim()
+	noError(t, f.c.early.drain(bg))
+	withoutCommit(t, f.n, func() {
+		noError(t, f.chmod(bg))
+		noError(t, f.Close())
+		f.c.closing.Store(true)
+		f.c.releaseAll()
+		f.c.closing.Store(false)
 	})
-	f.must(f.chmod(bg))
-	f.must(f.Close())
-	f.c.closing.Store(true)
-	f.c.releaseAll()
-	f.c.closing.Store(false)
-	f.n.mu.Lock()
-	f.n.data.Unclaim()
-	f.n.mu.Unlock()
 	if mode := attr(t, f.delivered(), f.Ino()).Mode; mode != 0o600 {
 		t.Errorf("the trash has mode %o, want 600", mode)
 	}
@@ -110,7 +98,7 @@ func TestUnmountHoldsTrashedFileUntilItIsDelivered(t *testing.T) {
 // The master forgets the W of a removed file that nobody holds, and so would refuse an async change of it.
 func TestRemovedFileIsNotChangedWithoutHold(t *testing.T) {
 	f := newTrashedFile(t)
-	f.must(f.Close())
+	noError(t, f.Close())
 	f.endLease()
 	f.removeAnd(func() {
 		ctx, cancel := context.WithCancel(bg)
@@ -118,4 +106,44 @@ func TestRemovedFileIsNotChangedWithoutHold(t *testing.T) {
 			t.Error("chmod has succeeded without the master")
 		}
 	})
+}
+
+// referringKernel refers to every inode, as by O_PATH, until it drops them.
+type referringKernel struct{ dropped atomic.Bool }
+
+func (*referringKernel) Entry(inode.Ino, string) {}
+func (*referringKernel) Attr(inode.Ino)          {}
+func (*referringKernel) Data(inode.Ino)          {}
+
+func (k *referringKernel) Uses(inode.Ino) (uses, sure bool) { return !k.dropped.Load(), true }
+
+func TestOrphanOfAnotherMountGetsWritesAfterTheKernelHasUsedIt(t *testing.T) {
+	cl, kernel := startCluster(t, 1, false), new(referringKernel)
+	c := cl.connect(func(cfg *Config) { cfg.Notify = kernel })
+	f := create(t, c, "f")
+	other := open(t, cl.connect(nil), "f")
+	noError(t, c.Remove(bg, c.Root(), "f", false))
+	write(t, f, []byte("kept"), 0)
+	withoutCommit(t, f.n, func() {
+		noError(t, f.Close())
+		c.releaseAll()
+		kernel.dropped.Store(true)
+		c.releaseAll()
+	})
+	if got := string(read(t, other, 0, 100)); got != "kept" {
+		t.Errorf("the other mount reads %q", got)
+	}
+}
+
+// withoutCommit keeps the background from committing a file during do.
+func withoutCommit(t *testing.T, n *node, do func()) {
+	eventually(t, "no Commit is in work", func() bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.data.Claim()
+	})
+	do()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.data.Unclaim()
 }
