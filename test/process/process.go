@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -73,8 +74,19 @@ func OpenLog(name string) (*os.File, error) {
 // Pid is its number as this process sees it.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Signal sends a signal.
-func (p *Process) Signal(sig syscall.Signal) error { return p.cmd.Process.Signal(sig) }
+// Signal sends it a signal. After SIGSTOP it waits until the process has stopped, which on a busy machine takes a while.
+func (p *Process) Signal(sig syscall.Signal) error {
+	if err := p.cmd.Process.Signal(sig); err != nil || sig != syscall.SIGSTOP {
+		return err
+	}
+	return Await(Patience, "the process stops", func() bool {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Pid()))
+		return !p.Running() || slices.ContainsFunc(threads, func(name string) bool { // the first one stops all
+			line, _ := os.ReadFile(name)
+			return strings.Contains(string(line), ") T ")
+		})
+	})
+}
 
 // Running reports whether it has not ended yet.
 func (p *Process) Running() bool {
@@ -119,7 +131,7 @@ func (p *Process) Stop(sig syscall.Signal) error {
 // Kill ends it and its children as a power cut would. It is stopped first, so that it neither starts a child again
 // nor, by its death, tells one to end cleanly.
 func (p *Process) Kill() {
-	if p.Signal(syscall.SIGSTOP) != nil {
+	if p.cmd.Process.Signal(syscall.SIGSTOP) != nil {
 		return
 	}
 	children := p.Children()
