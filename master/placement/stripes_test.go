@@ -110,6 +110,14 @@ func TestStripesAreNotCountedAsChunks(t *testing.T) {
 	m.wantStripes(StripeStats{Stripes: 3})
 }
 
+func TestStripeWithLessParityThanItsClassIsWeak(t *testing.T) {
+	m := hostsFarm(t, 4)
+	st := m.storeStripe("ec(2,2)", 1, 2, 3, 0)
+	st.Copies = 4 // its class asks for three parity parts
+	m.p.Settle(st.IDs[3], []chunk.Server{4})
+	m.wantStripes(StripeStats{Stripes: 1, Weak: 1})
+}
+
 func TestRebuildWaitsForDelay(t *testing.T) {
 	m := hostsFarm(t, 8)
 	st := m.storeStripe("ec(4,2)", 1, 2, 3, 4, 5, 6)

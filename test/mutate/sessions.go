@@ -15,7 +15,7 @@ var sessionMutations = []aimed{
 	{mutation{"pages-outlive-session", "the kernel keeps its pages when R goes with a connection", revocation,
 		"Invalidate: true", "Invalidate: false"}, data},
 	{mutation{"pages-of-lost-write", "the kernel shows what a failed write has left", "client/writeback/file.go",
-		"	f.say(Invalidate)\n", ""}, data},
+		"	f.say(Invalidate)\n", ""}, onMounts("^TestLostWriteLeavesThePageCache$")},
 	{mutation{"revoke-undrained", "a revocation does not wait for reads and writes", revocation,
 		"!v.Caps.Used(it.Gone) && !async", "!async"}, [][]string{{"./internal/revoke"}}},
 	{mutation{"revoke-unflushed", "W goes back before the master has what was written", revocation,
