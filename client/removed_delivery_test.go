@@ -5,8 +5,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -20,7 +22,7 @@ type trashedFile struct {
 }
 
 func newTrashedFile(t *testing.T) trashedFile {
-	f := trashedFile{t: t, cluster: startCluster(t, 1, false)}
+	f := trashedFile{t: t, cluster: startLongLeased(t, 1)}
 	f.master = startProxy(t, f.cluster.ClientAddr)
 	c := f.cluster.connect(func(cfg *Config) { cfg.Masters = []string{f.master.ln.Addr().String()} })
 	_, err := c.SetAttr(bg, c.Root(), wire.SetAttr{Valid: inode.SetTrash, Trash: 3600})
@@ -29,6 +31,7 @@ func newTrashedFile(t *testing.T) trashedFile {
 	_, f.File, err = c.Create(bg, wire.Make{Parent: f.dir, Name: "f", Mode: 0o644}, syscall.O_RDWR)
 	noError(t, err)
 	noError(t, c.early.drain(bg))
+	c.withNode(f.dir, func(n *node) { n.used = c.now() + int64(time.Hour) }) // it keeps W however slow the test is
 	return f
 }
 
@@ -36,7 +39,9 @@ func newTrashedFile(t *testing.T) trashedFile {
 func (f trashedFile) removeAnd(then func()) {
 	f.master.late.Lock()
 	defer f.master.late.Unlock()
-	noError(f.t, f.c.Remove(bg, f.dir, "f", false))
+	ctx, cancel := context.WithTimeout(bg, process.Patience)
+	defer cancel()
+	noError(f.t, f.c.Remove(ctx, f.dir, "f", false))
 	then()
 }
 

@@ -128,7 +128,7 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 		if !first {
 			h.open.ForgetSize()
 		}
-	case inTrash || in.Opcode != abi.OpOpen || !unchecked && !h.open.MayEndBefore(int64(a.Size)):
+	case inTrash || in.Opcode != abi.OpOpen || !unchecked && !h.open.MayEndBefore(int64(a.Size)) && !h.open.Overdue():
 	case first && !unchecked:
 		q := f.inodes.Question(h.Ino, isize.Locked, in)
 		_, _ = f.prepare(ctx, &q, client.Node{Attr: a}) // the program's next call meets an error, too

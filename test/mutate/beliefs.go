@@ -27,7 +27,7 @@ var beliefMutations = []aimed{
 	{mutation{"belief-async-read", "an asynchronous read raises the size over a cached append", "fuse/internal/cache/readers.go",
 		"	q.forRead = true\n", ""}, onMounts("^TestTwoMounts$/AsyncReadsOfLog")},
 	{mutation{"belief-stalled-append", "the size is raised over a cached append that takes long", "fuse/internal/cache/refresh.go",
-		" && c.measure() == a.Size", ""}, onMounts("^TestCallsBesideStalledAppend$")},
+		" && n.mayAwaitItself(c, a)", ""}, onMounts("^TestCallsBesideStalledAppend$")},
 	{mutation{"belief-stalled-drop", "fstat returns while a revocation has yet to drop pages", "fuse/internal/cache/invalidator.go",
-		"	o.overdue.Add(1)\n	d.Then(func() { o.overdue.Add(-1) })\n", ""}, onMounts("^TestStatBehindStalledDrop$")},
+		"o.overdue.Load() > 0", "false"}, onMounts("^TestStatBehindStalledDrop$")},
 }

@@ -49,6 +49,7 @@ func TestCallsBesideStalledAppend(t *testing.T) {
 	}
 
 	thawSource := source.Freeze()
+	defer thawSource()
 	var appenders, callers sync.WaitGroup
 	var over atomic.Bool
 	for name, call := range calls {
@@ -118,6 +119,12 @@ func awaitSleep(t *testing.T, group *sync.WaitGroup, call func()) {
 // The kernel has locked a page for a READ that it cannot send yet. A revocation gives up waiting for that page, and so
 // has not dropped those behind it. fstat must wait for them.
 func TestStatBehindStalledDrop(t *testing.T) {
+	t.Run("OtherFile", func(t *testing.T) { testStatBehindStalledDrop(t, "slow") })
+	t.Run("SameFile", func(t *testing.T) { testStatBehindStalledDrop(t, "changed") })
+}
+
+// testStatBehindStalledDrop has the only READ that the kernel may send wait in the file slow.
+func testStatBehindStalledDrop(t *testing.T, slow string) {
 	const page = 4096
 	c := rig.Start(t, rig.Options{Servers: 1})
 	here, there := c.MountWith(t, rig.MountOptions{Options: "max_background=1"}).Dir, c.Mount(t)
@@ -127,7 +134,7 @@ func TestStatBehindStalledDrop(t *testing.T) {
 			_, err := f.WriteString(strings.Repeat("o", 512*page))
 			return errors.Join(err, f.Sync())
 		}))
-		files[name] = open(t, filepath.Join(here, name), os.O_RDONLY)
+		files[name] = open(t, filepath.Join(here, name), os.O_RDWR) // a reader beside a writer would bypass the cache
 		must(t, unix.Fadvise(int(files[name].Fd()), 0, 0, unix.FADV_RANDOM))
 	}
 	readPage := func(name string, index int64) string {
@@ -146,8 +153,8 @@ func TestStatBehindStalledDrop(t *testing.T) {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer thaw()
-	awaitSleep(t, &readers, func() { readPage("slow", 0) })
-	awaitSleep(t, &readers, func() { readPage("changed", 0) })
+	awaitSleep(t, &readers, func() { readPage(slow, 0) })
+	awaitSleep(t, &readers, func() { readPage("changed", 256) })
 	_, err := writer.WriteAt([]byte("new"), 300*page)
 	must(t, err)
 	defer time.AfterFunc(500*time.Millisecond, thaw).Stop()

@@ -2,24 +2,22 @@ package restarts
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
 )
 
 // While overlayfs copies extended attributes up, an open(2) asks for the attributes of a file whose lock it holds. A
 // successor, which does not know what the kernel has, must not wait for that lock.
 func TestReloadDuringCopyUp(t *testing.T) {
-	if filesystems, _ := os.ReadFile("/proc/filesystems"); !strings.Contains(string(filesystems), "overlay") {
-		t.Skip("no overlayfs")
-	}
 	source := rig.Start(t, rig.Options{Servers: 1})
 	file := open(t, source.Mount(t)+"/file", os.O_CREATE|os.O_WRONLY)
 	_, err := file.WriteString("lower\n")
@@ -31,30 +29,45 @@ func TestReloadDuringCopyUp(t *testing.T) {
 	must(t, file.Sync())
 	must(t, file.Close())
 	lower := source.MountWith(t, rig.MountOptions{})
+	upper := rig.Start(t, rig.Options{Servers: 1})
+	m := upper.MountWith(t, rig.MountOptions{Program: program(t)})
+	unnamed, err := os.OpenFile(m.Dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		t.Skip("this kernel has no O_TMPFILE for FUSE")
+	}
+	must(t, err)
+	must(t, unnamed.Close())
+
+	ctx, stop := context.WithTimeout(t.Context(), process.Patience)
+	defer stop()
+	cmd := exec.CommandContext(ctx, "unshare", "-m", "sh", "-ec", `
+		mkdir merged empty "$0/upper" "$0/work"
+		mount -t overlay o -o "lowerdir=$1:empty" merged || exit 0
+		umount merged
+		mount -t overlay o -o "lowerdir=$1,upperdir=$0/upper,workdir=$0/work" merged
+		echo mounted
+		read -r go
+		echo upper >>merged/file
+		cat merged/file`, m.Dir, lower.Dir)
+	cmd.Dir, cmd.Stderr = t.TempDir(), t.Output()
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	must(t, errors.Join(inErr, outErr, cmd.Start()))
+	if _, err := fmt.Fscanln(out, new(string)); err != nil {
+		must(t, cmd.Wait())
+		t.Skip("no overlayfs")
+	}
+	rig.Eventually(t, "earlier temporary files are gone", func() bool { return upper.Status().Inodes.Orphans == 0 })
 	must(t, source.Servers[0].Signal(unix.SIGSTOP))
 	thaw := func() { must(t, source.Servers[0].Signal(unix.SIGCONT)) }
 	defer thaw()
-
-	upper := rig.Start(t, rig.Options{Servers: 1})
-	m := upper.MountWith(t, rig.MountOptions{Program: program(t)})
-	ctx, stop := context.WithTimeout(t.Context(), latency.Bound(20*time.Second))
-	defer stop()
-	cmd := exec.CommandContext(ctx, "unshare", "-m", "sh", "-ec", `
-		mkdir merged "$0/upper" "$0/work"
-		mount -t overlay o -o "lowerdir=$1,upperdir=$0/upper,workdir=$0/work" merged
-		: >mounted
-		echo upper >>merged/file
-		cat merged/file`, m.Dir, lower.Dir)
-	var out strings.Builder
-	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &out, &out
-	must(t, cmd.Start())
-	rig.Eventually(t, "the copy has its temporary file", func() bool {
-		_, err := os.Stat(cmd.Dir + "/mounted")
-		return err == nil && upper.Status().Inodes.Orphans > 0
-	})
+	_, err = fmt.Fprintln(in)
+	must(t, err)
+	rig.Eventually(t, "the copy has its temporary file", func() bool { return upper.Status().Inodes.Orphans > 0 })
 	must(t, m.Reload())
 	thaw()
-	if err := cmd.Wait(); err != nil || out.String() != "lower\nupper\n" {
-		t.Errorf("%v: %s", err, &out)
+	text, _ := io.ReadAll(out)
+	if err := cmd.Wait(); err != nil || string(text) != "lower\nupper\n" {
+		t.Errorf("%v: %q", err, text)
 	}
 }

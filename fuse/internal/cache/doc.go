@@ -25,6 +25,9 @@
 // is with us, and drops the others first. A WRITE that a drop has caused is answered before it is
 // carried out (late.go). The pages of a WRITE that is refused are dropped before its answer (refused.go).
 //
+// Pages behind one that is held for a request which the kernel has not sent yet stay for longer. Until they are gone, the
+// programs that ask for the file's attributes wait; they hold nothing that the drop needs.
+//
 // A rename moves the kernel's entry with its TTL, so that the new name may have to be expired (rename.go).
 //
 // The kernel keeps a size and a mode of its own for each file. Package isize says what to do about them; size.go,

@@ -35,7 +35,7 @@ type Inode struct {
 	Locks state.LockOwners
 
 	trashPages atomic.Bool  // see trash.go
-	overdue    atomic.Int32 // drops that nobody waits for any more; attributes are held back until they are done
+	overdue    atomic.Int32 // see holdBack
 
 	raising sync.RWMutex // read-locked during an isize.Raise
 

@@ -30,7 +30,7 @@ const (
 // is given it as its client.Notifier, and comes to life with Mount; until then
 // the kernel knows nothing and there is nothing to say.
 //
-// Nothing else in this package notifies, and no method waits for the kernel
+// Nothing else in this package notifies, and no method but Prepare waits for a notification
 // without a limit: the kernel may hold what the notification needs for a request
 // that is with us (the package comment says which hold what), and that request may
 // be waiting for a mount which waits for this very notification, or be the one
@@ -242,6 +242,9 @@ func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice
 			<-r.done // its page is unlocked with the answer, and old
 		}
 		if parts, held := o.cut(s, look.unit); held {
+			if len(parts) == 0 && look.unit == hugePage { // or it sleeps at a page of another request
+				o.holdBack(d)
+			}
 			n.Attr(o.ino) // d may be behind another drop, and not have begun
 			n.dropAll(o, parts)
 			return
@@ -252,10 +255,18 @@ func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice
 		return
 	}
 	n.log.Warn("kernel does not take a notification", "inode", o.ino)
-	o.overdue.Add(1)
-	d.Then(func() { o.overdue.Add(-1) })
+	o.holdBack(d)
 	n.Attr(o.ino)
 }
+
+// holdBack makes programs that ask for attributes wait for a drop that was given up before it has reached all its pages.
+func (o *Inode) holdBack(d notify.Notice) {
+	o.overdue.Add(1)
+	d.Then(func() { o.overdue.Add(-1) })
+}
+
+// Overdue says whether there is such a drop.
+func (o *Inode) Overdue() bool { return o.overdue.Load() > 0 }
 
 // dropAll drops pages, each part by itself.
 func (n *Invalidator) dropAll(o *Inode, parts []Span) {

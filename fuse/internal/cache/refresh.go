@@ -164,9 +164,9 @@ func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
 
 func (n *Invalidator) revalidate(c *OwnCall, file self.File) error {
 	o := c.o
-	before := c.measure()
+	before := c.measure().Size
 	err := file.GetAttr()
-	if after := c.measure(); c.answered.Load() != nil {
+	if after := c.measure().Size; c.answered.Load() != nil {
 		if after < before || o.sizeNow().Outgrown() {
 			n.dropCached(context.Background(), o, WholeInode)
 		}
@@ -175,19 +175,19 @@ func (n *Invalidator) revalidate(c *OwnCall, file self.File) error {
 	return err
 }
 
-// measure reads what the kernel has, while the call lasts. It returns the size, or isize.Max.
-func (c *OwnCall) measure() (size int64) {
-	size = isize.Max
+// measure reads what the kernel has, while the call lasts. Otherwise the size is isize.Max.
+func (c *OwnCall) measure() (kernel isize.Attr) {
+	kernel.Size = isize.Max
 	c.o.withoutRaise(func() {
 		if c.file == nil {
 			return
 		}
 		if a, err := c.file.Cached(); err == nil {
-			size = a.Size
+			kernel = a
 			c.o.size.Measured(a)
 		}
 	})
-	return size
+	return kernel
 }
 
 func (c *OwnCall) over() bool {
@@ -217,17 +217,14 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 
 // refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold
 // that, as for SEEK_END.
-//
-// An open(2) holds it, too, while overlayfs copies a file up. No other mount changes that file, so the kernel has its
-// size already. That ends a long wait.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr) error {
 	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker), time.Now(), q.kind == isize.Unlocked
 	err := pollUntil(ctx, c.done, func() bool {
 		if !c.blocked() || q.o.sizeNow().Changing() || !unlocked && proc.Runnable(q.Asker.Pid) { // /proc would not tell
 			return c.over()
 		}
-		unlocked = unlocked || q.holdsNoLock(a.Mode)
-		return !unlocked || time.Since(begin) > Patience && c.measure() == a.Size
+		unlocked = unlocked || q.holdsNoLock()
+		return !unlocked || time.Since(begin) > Patience && n.mayAwaitItself(c, a)
 	})
 	if !c.over() {
 		q.queued = c
@@ -237,9 +234,16 @@ func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr)
 	return err
 }
 
+// mayAwaitItself says whether the asker may hold the lock for which c waits, although /proc has said otherwise. No other
+// mount changes a file that overlayfs copies up, so the kernel has its size already.
+func (n *Invalidator) mayAwaitItself(c *OwnCall, a isize.Attr) bool {
+	kernel, clearsIDs := c.measure(), n.Inodes.Store.Mount.Flags&gofuse.CAP_HANDLE_KILLPRIV_V2 == 0
+	return kernel.Size == a.Size || clearsIDs && kernel.Mode&(unix.S_ISUID|unix.S_ISGID) != 0
+}
+
 // holdsNoLock says whether /proc shows that the asker does not hold the inode's lock.
-func (q *Question) holdsNoLock(mode uint32) bool {
-	return proc.HoldsNoFileLock(q.Asker.Pid, mode) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
+func (q *Question) holdsNoLock() bool {
+	return proc.HoldsNoFileLock(q.Asker.Pid) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
 }
 
 // raiseForRead is isize.Refresh for a READ. The holder of the inode's lock may be waiting for its pages, and so may the
@@ -266,7 +270,7 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 	unreachable := func() bool { return last != refresh && last.over() && last.err != nil }
 	var done bool
 	poll(ctx, nil, forever, func() bool {
-		size = min(refresh.measure(), last.measure())
+		size = min(refresh.measure().Size, last.measure().Size)
 		if done = lowered(); done || unreachable() || ctx.Err() != nil {
 			return true
 		}

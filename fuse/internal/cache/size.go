@@ -73,7 +73,7 @@ func (q *Question) awaitOverdue(ctx context.Context) error {
 	if q.kind != isize.Stat && q.kind != isize.Unlocked {
 		return nil
 	}
-	return pollUntil(ctx, nil, func() bool { return q.o.overdue.Load() == 0 })
+	return pollUntil(ctx, nil, func() bool { return !q.o.Overdue() })
 }
 
 // awaitCleared is isize.Wait. After it has cleared its page a Revalidate writes the dirty ones, and for that it waits

@@ -46,18 +46,16 @@ func RunTime(thread uint32) (d time.Duration, known bool) {
 // unlockedCalls are, with lookingCalls, those that ask for the attributes of a file while they do not hold its lock.
 var unlockedCalls = []int64{
 	unix.SYS_READ, unix.SYS_PREAD64, unix.SYS_READV, unix.SYS_PREADV, unix.SYS_PREADV2,
-	unix.SYS_FLOCK, unix.SYS_FCNTL, unix.SYS_INOTIFY_ADD_WATCH, unix.SYS_FANOTIFY_MARK, unix.SYS_FGETXATTR, unix.SYS_LINKAT,
+	unix.SYS_OPENAT, unix.SYS_OPENAT2, legacyOpen, unix.SYS_FLOCK, unix.SYS_FCNTL, unix.SYS_SENDFILE, unix.SYS_SPLICE,
+	unix.SYS_TRUNCATE, unix.SYS_LINKAT, unix.SYS_FGETXATTR, unix.SYS_INOTIFY_ADD_WATCH, unix.SYS_FANOTIFY_MARK,
 }
 
-// clearingCalls are like those, except that before Linux 5.11 they ask under the lock when they clear suid or sgid.
-var clearingCalls = []int64{unix.SYS_OPENAT, unix.SYS_OPENAT2, legacyOpen, unix.SYS_TRUNCATE, unix.SYS_SENDFILE, unix.SYS_SPLICE}
-
-// HoldsNoFileLock says whether a thread that waits for a file's attributes surely does not hold the lock of that inode.
-func HoldsNoFileLock(thread, mode uint32) bool {
+// HoldsNoFileLock says whether a thread that waits for a file's attributes does not hold the lock of that inode. It does
+// not see a copy-up by overlayfs, nor a kernel before 5.11 that clears suid or sgid.
+func HoldsNoFileLock(thread uint32) bool {
 	line := SyscallOf(thread)
 	nr, _, ok := ParseCall(line)
-	setID := mode&(unix.S_ISUID|unix.S_ISGID) != 0
-	return looks(line) || ok && (slices.Contains(unlockedCalls, nr) || !setID && slices.Contains(clearingCalls, nr))
+	return looks(line) || ok && slices.Contains(unlockedCalls, nr)
 }
 
 // RunsAsyncIO says whether a thread that waits for us submits asynchronous I/O, or is one of io_uring's own.
