@@ -100,34 +100,41 @@ func mapUnread(t *testing.T, path string, size int) (data []byte) {
 	return data
 }
 
-// awaitSleep runs a call in the background, and returns when that waits for a page.
+// awaitSleep runs a read or write in the background, and returns when that has gone to sleep for good.
 func awaitSleep(t *testing.T, group *sync.WaitGroup, call func()) {
+	t.Helper()
 	thread := make(chan int)
+	var over atomic.Bool
 	group.Go(func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
+		defer over.Store(true)
 		thread <- unix.Gettid()
 		call()
 	})
-	stat := fmt.Sprintf("/proc/self/task/%d/stat", <-thread)
+	dir := fmt.Sprint("/proc/self/task/", <-thread)
+	read := func(name string) string {
+		text, _ := os.ReadFile(filepath.Join(dir, name))
+		return string(text)
+	}
 	rig.Eventually(t, "the call stalls", func() bool {
-		line, _ := os.ReadFile(stat)
-		return strings.Contains(string(line), ") D ")
+		number, _, _ := strings.Cut(read("syscall"), " ")
+		inCall, status := number == fmt.Sprint(unix.SYS_PREAD64) || number == fmt.Sprint(unix.SYS_PWRITEV2), read("status")
+		_, switches, _ := strings.Cut(status, "voluntary_ctxt_switches")
+		time.Sleep(50 * time.Millisecond)
+		return over.Load() || inCall && strings.Contains(status, "State:\tD") && strings.HasSuffix(read("status"), switches)
 	})
+	if over.Load() {
+		t.Fatal("the call has not stalled")
+	}
 }
 
 // The kernel has locked a page for a READ that it cannot send yet. A revocation gives up waiting for that page, and so
 // has not dropped those behind it. fstat must wait for them.
 func TestStatBehindStalledDrop(t *testing.T) {
-	t.Run("OtherFile", func(t *testing.T) { testStatBehindStalledDrop(t, "slow") })
-	t.Run("SameFile", func(t *testing.T) { testStatBehindStalledDrop(t, "changed") })
-}
-
-// testStatBehindStalledDrop has the only READ that the kernel may send wait in the file slow.
-func testStatBehindStalledDrop(t *testing.T, slow string) {
 	const page = 4096
 	c := rig.Start(t, rig.Options{Servers: 1})
-	here, there := c.MountWith(t, rig.MountOptions{Options: "max_background=1"}).Dir, c.Mount(t)
+	here, there := c.MountWith(t, rig.MountOptions{Options: "max_background=1,noshortcircuit"}).Dir, c.Mount(t)
 	files := map[string]*os.File{}
 	for _, name := range []string{"slow", "changed"} {
 		must(t, openAnd(filepath.Join(there, name), os.O_WRONLY|os.O_CREATE, func(f *os.File) error {
@@ -153,7 +160,7 @@ func testStatBehindStalledDrop(t *testing.T, slow string) {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer thaw()
-	awaitSleep(t, &readers, func() { readPage(slow, 0) })
+	awaitSleep(t, &readers, func() { readPage("slow", 0) })
 	awaitSleep(t, &readers, func() { readPage("changed", 256) })
 	_, err := writer.WriteAt([]byte("new"), 300*page)
 	must(t, err)
