@@ -40,7 +40,7 @@ func (n *node) claimable(name string) bool {
 	if n.dir == nil || n.can(inode.W) || !n.can(inode.R|inode.D) || !n.known || n.dead || n.orphan {
 		return false
 	}
-	_, known := n.dir.look(n, name)
+	_, known := n.names().Lookup(name)
 	return known && name != "" && !n.caps.Revoking(caps.All) && !n.dir.refused
 }
 

@@ -108,6 +108,8 @@ type Client struct {
 	// removals is read-locked by each call that may take the last name of a file. An async link, which the master would
 	// then refuse, only tries to lock it.
 	removals sync.RWMutex
+
+	connected atomic.Uint64 // see dircache.Host
 }
 
 // Connect opens a session and returns when a master has granted it. Masters

@@ -2,14 +2,13 @@ package client
 
 import (
 	"context"
-	"slices"
 	"syscall"
-	"time"
 
 	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -31,13 +30,7 @@ type Dir struct {
 	at     uint64
 	end    bool // nothing follows page
 
-	hint int // index behind the entry that was read last from a kept listing
-
-	// A listing that is gathered to be kept, if no name changes meanwhile.
-	list     []listed
-	version  uint64
-	gathered bool // list begins at the start
-	next     uint64
+	hints []wire.DirEntry // a buffer of fromCache
 }
 
 // OpenDir opens a directory.
@@ -103,12 +96,17 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 	if cookie == 0 {
 		defer d.c.prefetch.list(n.ino) // when the first page is there
 	}
+	n.mu.Lock()
+	if !d.quiet {
+		n.wasRead()
+	}
+	n.mu.Unlock()
 	for {
-		done, err := d.fromCache(&cookie, each)
-		if done || err != nil {
-			return err
-		}
 		if !d.loaded || d.at != cookie || cookie == 0 && len(d.page) == 0 {
+			d.loaded, d.page = false, nil
+			if done, err := d.fromCache(ctx, &cookie, each); done || err != nil {
+				return err
+			}
 			if err := d.fetch(ctx, cookie); err != nil {
 				return err
 			}
@@ -130,90 +128,93 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 
 // entry is the node of an entry as it is now.
 func (d *Dir) entry(e *wire.DirEntry) Node {
-	out := Node{Attr: e.Attr}
-	if n := d.c.table.find(e.Attr.Ino); n != nil {
-		n.mu.Lock()
-		if n.current() {
-			out = Node{Attr: n.attr, AttrTTL: d.c.ttl()}
-		}
-		n.mu.Unlock()
-		n.unpin()
+	out, ok := d.c.cachedAttr(e.Attr.Ino)
+	if !ok {
+		out.Attr = e.Attr
 	}
-	out.EntryTTL = d.ttl(e.Name, e.Attr.Ino)
+	d.n.mu.Lock()
+	defer d.n.mu.Unlock()
+	out.EntryTTL = d.n.lend(e.Name, e.Attr.Ino)
 	return out
 }
 
-// ttl is how long the kernel may keep a name that was listed.
-func (d *Dir) ttl(name string, ino inode.Ino) time.Duration {
-	d.n.mu.Lock()
-	defer d.n.mu.Unlock()
-	if have, ok := d.n.dir.look(d.n, name); ok && have == ino {
-		return d.n.dir.lend(d.n, name)
+// cachedAttr returns the attributes of an inode if they may be shown without a request.
+func (c *Client) cachedAttr(ino inode.Ino) (Node, bool) {
+	n := c.table.find(ino)
+	if n == nil {
+		return Node{}, false
 	}
-	return 0
+	defer n.unpin()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.current() {
+		return Node{}, false
+	}
+	return Node{Attr: n.attr, AttrTTL: c.ttl()}, true
 }
 
-// fromCache reads from a listing that is kept under D; done: the caller is
-// served. Where an inode's attributes are not known it stops.
-func (d *Dir) fromCache(cookie *uint64, each func(DirEntry) bool) (done bool, err error) {
-	d.n.mu.Lock()
-	var list []listed
-	if d.n.can(inode.D) && d.parent != 0 {
-		list = d.n.dir.list
-	}
-	if !d.quiet {
-		d.n.wasRead()
-	}
-	ttl := d.n.dir.ttl(d.n)
-	d.n.mu.Unlock()
-	if list == nil {
+// fromCache reads from a listing that is kept under D; done: the caller is served. The prefetcher learns of the entries,
+// since the mount may have made them itself.
+func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry) bool) (done bool, err error) {
+	if d.parent == 0 {
 		return false, nil
 	}
-	i, ok := d.find(list, *cookie)
-	if !ok {
-		return false, nil
-	}
-	for _, e := range list[i:] {
-		n := d.c.table.find(e.ino)
-		if n == nil {
-			return false, nil
+	d.hints = d.hints[:0]
+	step, err := d.n.readCached(ctx, *cookie, func(e dircache.Entry, out Node) bool {
+		d.n.mu.Lock()
+		out.EntryTTL = d.n.lend(e.Name, e.Ino)
+		listable := d.n.listable()
+		d.n.mu.Unlock()
+		if !each(DirEntry{Name: e.Name, Cookie: e.Cookie, Node: out}) {
+			return false
 		}
-		n.mu.Lock()
-		ok = n.current()
-		out := Node{Attr: n.attr, EntryTTL: d.c.lendName(d.n.ino, e.name, ttl), AttrTTL: d.c.ttl()}
-		n.mu.Unlock()
-		n.unpin()
+		if *cookie = e.Cookie; listable {
+			d.hints = append(d.hints, wire.DirEntry{Name: e.Name, Attr: out.Attr})
+		}
+		return true
+	})
+	if len(d.hints) > 0 {
+		d.c.prefetch.listed(d.n.ino, d.hints, step == dircache.End)
+	}
+	return step != dircache.Ask, err
+}
+
+// readCached calls each with the cached entries after cookie. It returns Show if each has refused one, End, or Ask where
+// a name or its attributes are not known.
+func (n *node) readCached(ctx context.Context, cookie uint64, each func(dircache.Entry, Node) bool) (dircache.Step, error) {
+	for {
+		e, step, err := n.nextEntry(ctx, cookie)
+		if step != dircache.Show {
+			return step, err
+		}
+		out, ok := n.c.cachedAttr(e.Ino)
 		if !ok {
-			return false, nil
+			return dircache.Ask, nil
 		}
-		if !each(DirEntry{Name: e.name, Cookie: e.cookie, Node: out}) {
-			return true, nil
+		if !each(e, out) {
+			return step, nil
 		}
-		*cookie = e.cookie
-		i++
-		d.hint = i
+		cookie = e.Cookie
 	}
-	return true, nil
 }
 
-// find returns the index of the entry behind cookie. Cookies have no order.
-func (d *Dir) find(list []listed, cookie uint64) (int, bool) {
-	if cookie == 0 {
-		return 0, true
+// nextEntry is dircache.Dir.Next that waits for async operations.
+func (n *node) nextEntry(ctx context.Context, cookie uint64) (e dircache.Entry, step dircache.Step, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if e, step = n.names().Next(cookie); step == dircache.Await {
+		if err = n.awaitLogged(ctx); err == nil {
+			e, step = n.names().Next(cookie)
+		}
 	}
-	if d.hint > 0 && d.hint <= len(list) && list[d.hint-1].cookie == cookie {
-		return d.hint, true
-	}
-	i := slices.IndexFunc(list, func(e listed) bool { return e.cookie == cookie })
-	return i + 1, i >= 0
+	return e, step, err
 }
 
 // fetch asks the master for the entries behind cookie.
 func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
-	if err := d.n.beginListing(ctx); err != nil {
+	if err := d.c.settle(ctx, d.n); err != nil {
 		return err
 	}
-	defer d.n.endListing()
 	d.n.mu.Lock()
 	bin := d.n.inTrash()
 	d.n.mu.Unlock()
@@ -229,7 +230,7 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 	}
 	err := d.c.ses.Do(ctx, req, &reply, func(k *session.Call, err error) {
 		if err == nil && !k.Abandoned() {
-			d.install(k, cookie, &reply)
+			d.install(k, req, &reply)
 		}
 	})
 	if err == nil && d.ahead == nil && !bin {
@@ -239,24 +240,6 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 		return status.NotFound
 	}
 	return err
-}
-
-// beginListing waits until the master knows all names, and keeps them as they
-// are until endListing: an older answer must not bring back a removed name.
-func (n *node) beginListing(ctx context.Context) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := n.awaitLogged(ctx); err != nil {
-		return err
-	}
-	n.directory().listing++
-	return nil
-}
-
-func (n *node) endListing() {
-	n.mu.Lock()
-	n.dir.listing--
-	n.mu.Unlock()
 }
 
 // Sync returns when all changes of names in the directory, and of its
@@ -286,43 +269,13 @@ func (c *Client) installEntries(k *session.Call, r *wire.ReadDirReply, ahead boo
 }
 
 // install takes over a page of the listing, on the read goroutine.
-func (d *Dir) install(k *session.Call, cookie uint64, r *wire.ReadDirReply) {
+func (d *Dir) install(k *session.Call, req *wire.ReadDir, r *wire.ReadDirReply) {
 	d.c.installEntries(k, r, d.ahead != nil)
-	d.loaded, d.page, d.at, d.end, d.parent = true, r.Entries, cookie, r.End, r.Parent
+	d.loaded, d.page, d.at, d.end, d.parent = true, r.Entries, req.Cookie, r.End, r.Parent
 	n := d.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.grant(k, r.DirRights, 0)
-	s := n.directory()
-	s.parent = r.Parent
-	if !n.can(inode.D) || !n.fresh(k) || r.DirRights&inode.D == 0 {
-		d.gathered = false
-		return
-	}
-	if cookie == 0 {
-		d.list, d.version, d.gathered, d.next = nil, s.version, true, 0
-	}
-	d.gathered = d.gathered && d.version == s.version && d.next == cookie
-	for i := range r.Entries {
-		e := &r.Entries[i]
-		if _, known := s.names[e.Name]; !known {
-			if s.full(n, e.Name) {
-				d.list, d.gathered = nil, false
-				continue
-			}
-			n.c.table.names.Add(1)
-		}
-		s.names[e.Name] = e.Attr.Ino
-		if d.gathered {
-			d.list = append(d.list, listed{e.Name, e.Cookie, e.Attr.Ino})
-			d.next = e.Cookie
-		}
-	}
-	if d.gathered && r.End {
-		s.list, s.complete = d.list, true
-		if s.list == nil {
-			s.list = []listed{}
-		}
-		d.list, d.gathered = nil, false
-	}
+	n.directory().parent = r.Parent
+	n.names().Install(k.Num(), dircache.Page(req, r))
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -34,7 +33,7 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 	cluster := newCluster(t, 2, false) // not beside other tests: turns need four changes of a mount in 100 ms
 	maker, attempts := cluster.connect(nil), 0
 	var unasked [3]atomic.Int64
-	eventually(t, "each mount has made names in a turn without a request", func() bool {
+	eventually(t, "each mount has made names in a turn asynchronously", func() bool {
 		attempts++
 		name := fmt.Sprint(attempts)
 		mkdir(t, maker, maker.Root(), name)
@@ -47,8 +46,8 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 	})
 }
 
-// fillInTurns has mounts fill their root for some seconds, or until each has made enough names in a turn without a
-// request, which it adds to unasked. Each also tries the name that another has made last, which no filter may deny.
+// fillInTurns has mounts fill their root for some seconds, or until each has made enough names in a turn without
+// waiting, which it adds to unasked. Each also tries the name that another has made last, which no cache may deny.
 func fillInTurns(t *testing.T, clients []*Client, unasked []atomic.Int64) (enough bool) {
 	served := func() bool {
 		for rank := range unasked {
@@ -64,19 +63,14 @@ func fillInTurns(t *testing.T, clients []*Client, unasked []atomic.Int64) (enoug
 	end := time.Now().Add(3 * time.Second)
 	for rank, c := range clients {
 		all.Go(func() {
-			root := c.begin(c.Root())
-			defer root.unpin()
 			for i := 0; !served() && !t.Failed() && time.Now().Before(end); i++ {
-				name, misses, early := fmt.Sprint(rank, ".", i), c.met.entryMiss.Get(), c.met.early.Get()
+				name, early := fmt.Sprint(rank, ".", i), c.met.early.Get()
 				if err := makeExclusive(c, name); err != nil {
-					t.Errorf("mount %d has made %d names, %d without a request: %v", rank, i, unasked[rank].Load(), err)
+					t.Errorf("mount %d has made %d names, %d asynchronously: %v", rank, i, unasked[rank].Load(), err)
 				}
 				made.Add(1)
 				last[rank].Store(&name)
-				root.mu.Lock()
-				filtered := root.dir.filter != nil && root.can(inode.W)
-				root.mu.Unlock()
-				if !filtered || misses != c.met.entryMiss.Get() || early == c.met.early.Get() {
+				if early == c.met.early.Get() {
 					continue
 				}
 				unasked[rank].Add(1)
@@ -94,55 +88,6 @@ func fillInTurns(t *testing.T, clients []*Client, unasked []atomic.Int64) (enoug
 		}
 	}
 	return served()
-}
-
-func TestFilterEndsWithAnotherMountsChange(t *testing.T) {
-	looker, maker := startCluster(t, 2, false).connectTwo()
-	root := looker.begin(looker.Root())
-	defer root.unpin()
-	if _, err := looker.Lookup(bg, looker.Root(), "other"); !errors.Is(err, status.NotFound) {
-		t.Fatal(err)
-	}
-	root.mu.Lock()
-	root.dir.filter = wire.NewNameFilter(0)
-	root.mu.Unlock()
-	noError(t, makeExclusive(maker, "new"))
-	if _, err := looker.Lookup(bg, looker.Root(), "new"); err != nil {
-		t.Error(err)
-	}
-}
-
-// A refused async operation voids the cached names while others are still queued. The master knows nothing of those, so
-// neither its filter nor its series may stand for them.
-func TestNoNamesAheadBesideForgottenChanges(t *testing.T) {
-	t.Parallel()
-	c, _ := newLeased(t, 1, false, nil, time.Hour).connectTwo()
-	root := c.begin(c.Root())
-	defer root.unpin()
-	if _, err := c.Lookup(bg, c.Root(), "other"); !errors.Is(err, status.NotFound) {
-		t.Fatal(err)
-	}
-	for _, queued := range []int{1, 0} {
-		root.mu.Lock()
-		root.begun(1)
-		root.dir.void(root)
-		root.begun(queued - 1)
-		root.mu.Unlock()
-		c.installEntry(&session.Call{}, root.ino, "other", &wire.EntryReply{DirRights: inode.D, Names: wire.NewNameFilter(0)})
-		root.mu.Lock()
-		page := []wire.DirEntry{{Name: "removed", Attr: inode.Attr{Ino: root.ino + 1}}}
-		learned := root.learnSeries(&session.Call{}, &wire.ReadDirReply{DirRights: inode.D, Entries: page})
-		_, denied := root.dir.look(root, "made")
-		backed := root.can(inode.D)
-		root.begun(-queued)
-		root.mu.Unlock()
-		if !backed {
-			t.Fatal("the mount may not cache the names")
-		}
-		if want := queued == 0; learned != want || denied != want {
-			t.Errorf("%d queued: the series is taken: %v, the filter: %v", queued, learned, denied)
-		}
-	}
 }
 
 // W may come while a create waits for the master. A second create of that name must not be answered from the cache.

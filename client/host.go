@@ -10,7 +10,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// host is the client as package fileproto sees it. The methods are described at fileproto.Host.
+// host is the client as packages fileproto and dircache see it. Their types Host describe the methods.
 type host struct{ c *Client }
 
 func (h host) Call(ctx context.Context, req, reply wire.Message, install func(fileproto.Call, error)) error {
@@ -38,6 +38,10 @@ func (h host) Sleep(ctx context.Context, d time.Duration) { h.c.sleep(ctx, d) }
 func (h host) Now() int64                                 { return h.c.now() }
 func (h host) Wall() int64                                { return h.c.wallTime() }
 func (h host) Invalidate(items []*fileproto.Revocation)   { h.c.notifyRecall(items) }
+
+func (h host) Connected() uint64 { return h.c.connected.Load() }
+func (h host) CountNames(n int)  { h.c.table.names.Add(int64(n)) }
+func (h host) Crowded() bool     { return h.c.table.crowded() }
 
 func (h host) InvalidateChunk(f *fileproto.Inode, index uint32) {
 	h.c.notifyChunk(nodeOf(f).ino, index)

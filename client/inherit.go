@@ -64,7 +64,7 @@ func (c *Client) inherit(parties map[inode.Ino]bool) (_ []*node, unclaimed []ino
 		c.inherited[uint64(key)] = get(r.Ino).pin().inheritFile(key, r)
 	}
 	for ino, names := range c.state.Names.Cached(now) {
-		get(ino).directory().inherited = names
+		get(ino).directory().kernel.inherited = names
 	}
 	for key, r := range c.state.Inodes.All() {
 		cached := r.Until >= now && r.Rights != 0
@@ -178,7 +178,7 @@ func (c *Client) tidyInherited(nodes []*node, unclaimed []inode.Ino, cached time
 	for _, n := range nodes {
 		n.mu.Lock()
 		if n.dir != nil {
-			n.dir.inherited = nil
+			n.dir.kernel.inherited = nil
 		}
 		n.mu.Unlock()
 		n.unpin()
@@ -233,7 +233,7 @@ func (n *node) tellInherited(t Notifier) {
 	var names []string
 	n.mu.Lock()
 	if n.dir != nil {
-		names = slices.Clone(n.dir.inherited)
+		names = slices.Clone(n.dir.kernel.inherited)
 	}
 	n.mu.Unlock()
 	if len(names) == 0 {
@@ -242,6 +242,6 @@ func (n *node) tellInherited(t Notifier) {
 	slices.Sort(names)
 	tellEntries(t, n.ino, slices.Compact(names))
 	n.mu.Lock()
-	n.dir.inherited = nil
+	n.dir.kernel.inherited = nil
 	n.mu.Unlock()
 }

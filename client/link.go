@@ -44,7 +44,7 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	}}
 	a.install = func(k *session.Call, err error) {
 		out = n.take(k, a, outcome{rights: reply.Rights, attr: &reply.Attr}, err)
-		out.EntryTTL = p.take(k, a, outcome{reply.DirRights, &reply.Parent, name, ino}, err).EntryTTL
+		out.EntryTTL = p.take(k, a, outcome{reply.DirRights, &reply.Parent, name, ino, reply.Cookie}, err).EntryTTL
 	}
 	if err := n.tellUnnamed(ctx, p); err != nil {
 		return Node{}, err
@@ -96,7 +96,7 @@ func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok boo
 		return Node{}, false
 	}
 	p.mu.Lock()
-	if ino, known := p.dir.look(p, name); !p.changeable() || !known || ino != 0 {
+	if !p.changeable() || !p.names().Means(name, 0) {
 		p.mu.Unlock()
 		n.mu.Lock()
 		n.setting--
@@ -105,11 +105,11 @@ func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok boo
 		return Node{}, false
 	}
 	now := c.wallTime()
-	p.dir.put(p, name, n.ino)
+	p.names().Queue(name, n.ino)
 	p.dir.lastLink = name
 	p.renamed(now, 1, 0)
 	p.pin().begun(1)
-	out.EntryTTL = p.dir.lend(p, name)
+	out.EntryTTL = p.lend(name, n.ino)
 	n.pin()
 	c.early.add(a)
 	p.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -55,7 +56,7 @@ func (c *Client) Create(ctx context.Context, m wire.Make, flags uint32) (Node, *
 	m.Lease = flags&syscall.O_ACCMODE != syscall.O_RDONLY && c.wantsChunk()
 	for wait := time.Millisecond; ; wait = min(2*wait, backoffMax) {
 		p.mu.Lock()
-		ino, known := p.dir.look(p, m.Name)
+		ino, known := p.names().Lookup(m.Name)
 		p.mu.Unlock()
 		if m.Name != "" && known && ino != 0 {
 			err = status.Exists
@@ -154,7 +155,7 @@ func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out 
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ino, known := p.dir.look(p, m.Name)
+	ino, known := p.names().Lookup(m.Name)
 	acl, inherits := p.xattr(inode.XattrDefault)
 	if !p.changeable() || !known || ino != 0 || !inherits || p.attr.Nlink >= inode.LinkMax {
 		return Node{}, nil, false
@@ -176,13 +177,13 @@ func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out 
 	}
 	out = Node{Attr: n.attr, AttrTTL: c.ttl()}
 	n.mu.Unlock()
-	p.dir.put(p, m.Name, m.Ino)
+	p.names().Queue(m.Name, m.Ino)
 	links := 0
 	if m.What == inode.Dir {
 		links = 1
 	}
 	p.renamed(m.Time, 1, links)
-	out.EntryTTL = p.dir.lend(p, m.Name)
+	out.EntryTTL = p.lend(m.Name, m.Ino)
 	a.Made, a.Inodes = m.Ino, []inode.Ino{p.ino, m.Ino}
 	a.install = func(k *session.Call, err error) { c.made(k, a, p, n, flags, err) }
 	p.pin().begun(1)
@@ -209,7 +210,8 @@ func (n *node) unborn(p *node, m *wire.Make, list []byte) {
 		}
 	case inode.Dir:
 		n.caps.Own(inode.W | inode.D)
-		n.directory().complete, n.dir.parent = true, p.ino
+		n.names().Install(n.c.ses.Mark(), dircache.Empty(inode.D))
+		n.dir.parent = p.ino
 		n.dir.quota, n.dir.placed = p.dir.quota, p.dir.placed
 		if len(list) > 0 {
 			n.xattrs.set(&n.attr, inode.XattrDefault, list)
@@ -253,7 +255,7 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 			n.lease(r)
 		}
 		if a.Waits {
-			f = n.firstSeen(m, r, flags)
+			f = n.firstSeen(k, m, r, flags)
 		}
 		if lost != 0 {
 			n.mu.Unlock()
@@ -266,7 +268,7 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 	}
 	n.cond.Broadcast()
 	n.mu.Unlock()
-	out.EntryTTL = p.take(k, a, outcome{r.DirRights, &r.Parent, m.Name, r.Attr.Ino}, err).EntryTTL
+	out.EntryTTL = p.take(k, a, outcome{r.DirRights, &r.Parent, m.Name, r.Attr.Ino, r.Cookie}, err).EntryTTL
 	if f != nil && k.Abandoned() {
 		_ = f.Close()
 	}
@@ -275,12 +277,12 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 
 // firstSeen notes what is known of an inode that the master has just made, and opens it when it was made for
 // that. mu is held.
-func (n *node) firstSeen(m *wire.Make, r *wire.EntryReply, flags uint32) *File {
+func (n *node) firstSeen(k *session.Call, m *wire.Make, r *wire.EntryReply, flags uint32) *File {
 	if m.What == inode.Symlink && n.can(inode.R) {
 		n.target = r.Target
 	}
-	if m.What == inode.Dir && r.Attr.Size == 0 && r.Rights&inode.D != 0 && n.can(inode.D) {
-		n.directory().complete = true
+	if m.What == inode.Dir && r.Attr.Size == 0 {
+		n.names().Install(k.Num(), dircache.Empty(r.Rights))
 	}
 	if !m.Open {
 		return nil

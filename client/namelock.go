@@ -3,30 +3,24 @@ package client
 import (
 	"cmp"
 	"context"
-	"slices"
 )
-
-// The changes of one name follow each other in a client, as the kernel has them in a mount. Otherwise W could come while
-// one waits for the master, and the next be answered from what the name meant before.
 
 // lockName waits for the other change of a name in the directory, if there is one.
 func (n *node) lockName(ctx context.Context, name string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for name != "" && slices.Contains(n.dir.locked, name) {
+	for !n.dir.names.TryLock(name) {
 		if err := n.await(ctx); err != nil {
 			return err
 		}
 	}
-	n.dir.locked = append(n.dir.locked, name)
 	return nil
 }
 
 func (n *node) unlockName(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	i := slices.Index(n.dir.locked, name)
-	n.dir.locked = slices.Delete(n.dir.locked, i, i+1)
+	n.dir.names.Unlock(name)
 	n.cond.Broadcast()
 }
 

@@ -3,11 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -43,7 +43,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 		}
 	}
 	p.mu.Lock()
-	changes, bin := p.directory().changes, p.inTrash()
+	bin := p.inTrash()
 	p.mu.Unlock()
 	if bin {
 		if err := c.awaitRemovals(ctx); err != nil {
@@ -52,11 +52,6 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	}
 	err := c.ses.Do(ctx, &wire.Lookup{Parent: parent, Name: name}, &reply, func(k *session.Call, err error) {
 		if err == nil {
-			p.mu.Lock()
-			if p.dir.changes != changes || k.Abandoned() {
-				reply.DirRights &^= inode.D // the answer may be older than an early change
-			}
-			p.mu.Unlock()
 			out = c.installEntry(k, parent, name, &reply)
 		}
 	})
@@ -75,11 +70,8 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 // cached answers a Lookup from what is known here; ok false: it is not known.
 func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok bool, err error) {
 	p.mu.Lock()
-	ino, ok := p.dir.look(p, name)
-	ttl := p.dir.lend(p, name)
-	if ok && ino == 0 && ttl > 0 {
-		p.dir.put(p, name, 0) // the kernel will have it: void must know the name
-	}
+	ino, ok := p.names().Lookup(name)
+	ttl := p.lend(name, ino)
 	writes := p.holdsW()
 	p.mu.Unlock()
 	if !ok || ino != 0 && !writes && !c.table.has(ino) { // a miss has the neighbours fetched, which have gone back, too
@@ -109,23 +101,10 @@ func (c *Client) installEntry(k *session.Call, parent inode.Ino, name string, r 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.grant(k, r.DirRights, inode.W)
-	var backed bool
-	out.EntryTTL, backed = p.learnName(k, name, r.Attr.Ino, r.DirRights)
-	if backed && r.Names != nil && p.can(inode.D) && !p.dir.forgot { // it lacks the names of queued operations
-		p.dir.filter = r.Names
+	if p.names().Install(k.Num(), dircache.Found(name, r)) {
+		out.EntryTTL = p.lend(name, r.Attr.Ino)
 	}
 	return out
-}
-
-// learnName notes what a name means by an answer that brought these rights on the directory, and for how long the
-// kernel may keep it; false: it cannot be relied on. mu is held.
-func (n *node) learnName(k *session.Call, name string, ino inode.Ino, r inode.Rights) (time.Duration, bool) {
-	d := n.directory()
-	if !n.fresh(k) || r&inode.D == 0 || d.full(n, name) {
-		return 0, false // of a name that is not noted void would not tell the kernel
-	}
-	d.put(n, name, ino)
-	return d.lend(n, name), true
 }
 
 // installNode takes over the inode that a Lookup has found.
@@ -147,8 +126,8 @@ func (c *Client) installNode(k *session.Call, r *wire.EntryReply) Node {
 			n.file().layout.Learn(loc)
 		}
 	}
-	if r.Attr.Kind == inode.Dir && r.Attr.Size == 0 && r.Rights&inode.D != 0 && n.can(inode.D) {
-		n.directory().complete = true // made a moment ago: no name in it exists
+	if r.Attr.Kind == inode.Dir && r.Attr.Size == 0 && r.Rights&inode.D != 0 {
+		n.names().Install(k.Num(), dircache.Empty(r.Rights))
 	}
 	return out
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -188,7 +189,8 @@ func TestListing(t *testing.T) {
 		defer n.unpin()
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return n.dir.list != nil
+		_, step := n.names().Next(0)
+		return step == dircache.Show
 	})
 	misses := b.met.entryMiss.Get()
 	same(b)

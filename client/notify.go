@@ -77,17 +77,17 @@ func (n *node) tellNames(t Notifier) {
 	n.tellInherited(t)
 	n.mu.Lock()
 	d := n.dir
-	if d == nil || len(d.voided) == 0 {
+	if d == nil || len(d.kernel.voided) == 0 {
 		n.mu.Unlock()
 		return
 	}
-	names := d.voided
-	d.voided = nil
-	d.telling++
+	names := d.kernel.voided
+	d.kernel.voided = nil
+	d.kernel.telling++
 	n.mu.Unlock()
 	tellEntries(t, n.ino, names)
 	n.mu.Lock()
-	d.telling--
+	d.kernel.telling--
 	n.mu.Unlock()
 }
 

@@ -112,9 +112,9 @@ func (n nodeOwner) Revoking(it *fileproto.Revocation) {
 	switch {
 	case n.dir == nil:
 	case len(it.Names) > 0:
-		n.dir.changed(n.node, it.Names)
+		n.dir.names.Revoke(it.Names...)
 	case it.Gone&inode.D != 0:
-		n.dir.void(n.node)
+		n.dropNames()
 		n.dir.lost = n.c.now()
 	}
 }
@@ -132,9 +132,7 @@ func (n nodeOwner) Burying() {
 
 func (n nodeOwner) Buried() {
 	n.xattrs.clear()
-	if n.dir != nil {
-		n.dir.void(n.node)
-	}
+	n.dropNames()
 	if n.data != nil {
 		n.data.bill.forgetPages()
 		n.forgetCached()

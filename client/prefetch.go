@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -139,24 +140,24 @@ func (c *Client) fetchPage(ctx context.Context, page prefetch.Page) (entries []w
 	}
 	n.mu.Lock()
 	s := n.directory()
-	d, useful := s.ahead, (n.can(inode.R) || n.can(inode.D)) && n.listable() // else another mount may be changing it
-	s.ahead = nil
+	at, useful := s.ahead, (n.can(inode.R) || n.can(inode.D)) && n.listable() // else another mount may be changing it
+	s.ahead = 0
 	n.mu.Unlock()
 	if !useful {
 		return nil, false
 	}
-	if d == nil || page.First {
-		d = &Dir{c: c, n: n}
+	if page.First {
+		at = 0
 	}
-	d.ahead = &page
-	if err := d.fetch(ctx, d.at); err != nil || len(d.page) == 0 {
+	d := &Dir{c: c, n: n, ahead: &page}
+	if err := d.fetch(ctx, at); err != nil || len(d.page) == 0 {
 		return nil, false
 	}
-	entries, more, d.page = d.page, !d.end, nil
+	entries, more = d.page, !d.end
 	c.met.prefetchedEntries.Add(len(entries))
-	if d.at = entries[len(entries)-1].Cookie; more {
+	if more {
 		n.mu.Lock()
-		s.ahead = d
+		s.ahead = entries[len(entries)-1].Cookie
 		n.mu.Unlock()
 	}
 	return entries, more
@@ -174,28 +175,13 @@ func (n *node) fetchSeries(ctx context.Context, page prefetch.Page) (entries []w
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.grant(k, reply.DirRights, 0)
-		reply.End = !n.learnSeries(k, &reply) || reply.End
+		reply.End = !n.names().Install(k.Num(), dircache.Page(req, &reply)) || reply.End
 	})
 	if err != nil || len(reply.Entries) == 0 {
 		return nil, false
 	}
 	n.c.met.prefetchedEntries.Add(len(reply.Entries))
 	return reply.Entries, !reply.End
-}
-
-// learnSeries notes the names that are not known; false: they cannot be relied on. The answer may be older than an async
-// operation, so the name of each of those must be known. mu is held.
-func (n *node) learnSeries(k *session.Call, r *wire.ReadDirReply) bool {
-	if !n.can(inode.D) || !n.fresh(k) || r.DirRights&inode.D == 0 || n.directory().forgot {
-		return false
-	}
-	for i := range r.Entries {
-		e := &r.Entries[i]
-		if _, known := n.dir.noted(e.Name); !known && !n.dir.full(n, e.Name) {
-			n.dir.put(n, e.Name, e.Attr.Ino)
-		}
-	}
-	return true
 }
 
 // unopened reports whether the node is a file that is cached under R, and of which the kernel has no pages. mu is held.

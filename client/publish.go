@@ -69,7 +69,7 @@ func (c *Client) syncName(ctx context.Context, p *node, name string, replaces bo
 func (r *renaming) syncReplacement(ctx context.Context) error {
 	c, req := r.c, r.req
 	r.q.mu.Lock()
-	old, known := r.q.dir.look(r.q, req.NewName)
+	old, known := r.q.names().Lookup(req.NewName)
 	r.q.mu.Unlock()
 	if known && old == 0 || req.Flags&wire.RenameNoReplace != 0 {
 		return nil

@@ -79,7 +79,7 @@ func TestNameFollowsBytes(t *testing.T) {
 		"a name that is not cached": func(c *Client, d inode.Ino) inode.Ino {
 			fresh(t, c, d, "tmp")
 			succeed(t, c.early.drain(bg))
-			c.withNode(d, func(n *node) { n.dir.void(n) })
+			c.withNode(d, func(n *node) { n.dropNames() })
 			succeed(t, c.Rename(bg, d, "tmp", d, "name", wire.RenameNoReplace))
 			return d
 		},

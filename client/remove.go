@@ -49,7 +49,7 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 	}
 	a.install = func(k *session.Call, err error) {
 		v.gone(c, a, &reply.Attr, reply.Orphan, err)
-		p.take(k, a, outcome{reply.DirRights, &reply.Parent, name, 0}, err)
+		p.take(k, a, outcome{reply.DirRights, &reply.Parent, name, 0, 0}, err)
 	}
 	if c.removeEarly(a, p, v, req) {
 		return nil
@@ -81,7 +81,7 @@ func (c *Client) removeEarly(a *change, p *node, v victim, req *wire.Remove) boo
 		}
 	}
 	p.mu.Lock()
-	if ino, known := p.dir.look(p, req.Name); !p.changeable() || !known || ino != v.n.ino {
+	if !p.changeable() || !p.names().Means(req.Name, v.n.ino) {
 		p.mu.Unlock()
 		v.n.disclaim(linked)
 		return false
@@ -90,7 +90,7 @@ func (c *Client) removeEarly(a *change, p *node, v victim, req *wire.Remove) boo
 		a.Free, a.Made = true, v.n.ino
 	}
 	req.Time = c.wallTime()
-	p.dir.put(p, req.Name, 0)
+	p.names().Queue(req.Name, 0)
 	links := 0
 	if req.Dir {
 		links = -1
@@ -116,7 +116,7 @@ type victim struct {
 // is none.
 func (p *node) named(name string) (n *node, known bool) {
 	p.mu.Lock()
-	ino, known := p.dir.look(p, name)
+	ino, known := p.names().Lookup(name)
 	p.mu.Unlock()
 	if !known || ino == 0 {
 		return nil, known
@@ -143,7 +143,7 @@ func (a *change) victimOf(p *node, name string) (v victim) {
 func (n *node) namesOf(ino inode.Ino, name string) uint32 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if linked, _ := n.dir.look(n, n.dir.lastLink); linked == ino && n.dir.lastLink != name {
+	if linked, _ := n.names().Lookup(n.dir.lastLink); linked == ino && n.dir.lastLink != name {
 		return 2
 	}
 	return 1
@@ -194,7 +194,7 @@ func (n *node) removable(dir bool) bool {
 	if n.attr.Flags&inode.SnapRoot != 0 {
 		return false
 	}
-	return !dir || n.can(inode.W) && n.attr.Size == 0 && n.opens == 0 && n.directory().listing == 0 && len(n.dir.locked) == 0
+	return !dir || n.can(inode.W) && n.attr.Size == 0 && n.opens == 0 && !n.names().Locked()
 }
 
 // namedElsewhere says whether the inode has more names than so many in one directory. Other mounts can then see it

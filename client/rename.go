@@ -149,7 +149,7 @@ func (r *renaming) claim() bool {
 func (r *renaming) use(n *node, name string, want inode.Ino) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if ino, known := n.dir.look(n, name); !n.changeable() || !known || ino != want {
+	if !n.changeable() || !n.names().Means(name, want) {
 		return false
 	}
 	n.caps.Use(inode.W)
@@ -185,12 +185,12 @@ func (r *renaming) carryOut() bool {
 		entries = 0
 	}
 	q.mu.Lock()
-	q.dir.put(q, req.NewName, m.ino)
+	q.names().Queue(req.NewName, m.ino)
 	q.renamed(req.Time, entries, 0)
 	q.pin().begun(1)
 	q.mu.Unlock()
 	p.mu.Lock()
-	p.dir.put(p, req.Name, 0)
+	p.names().Queue(req.Name, 0)
 	p.renamed(req.Time, -1, 0)
 	p.pin().begun(1)
 	r.c.early.add(&r.change)
@@ -244,6 +244,6 @@ func (r *renaming) take(k *session.Call, err error) {
 			c.recount(reply.Moved.Ino)
 		}
 	}
-	r.q.take(k, &r.change, outcome{reply.NewDirRights, &reply.NewParent, req.NewName, reply.Moved.Ino}, err)
-	r.p.take(k, &r.change, outcome{reply.DirRights, &reply.Parent, req.Name, old}, err)
+	r.q.take(k, &r.change, outcome{reply.NewDirRights, &reply.NewParent, req.NewName, reply.Moved.Ino, reply.NewCookie}, err)
+	r.p.take(k, &r.change, outcome{reply.DirRights, &reply.Parent, req.Name, old, reply.Cookie}, err)
 }

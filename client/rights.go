@@ -89,8 +89,8 @@ func (n *node) confirm(r inode.Rights) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	loss := n.proto.Confirm(r)
-	if loss.Gone&inode.D != 0 && n.dir != nil {
-		n.dir.void(n)
+	if loss.Gone&inode.D != 0 {
+		n.dropNames()
 	}
 	return loss.Invalidate
 }

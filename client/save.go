@@ -63,7 +63,7 @@ func (n *node) save(state *saved.State) {
 	}
 	r := n.saved.record
 	r.Flags, r.Rights, r.Mode = flags, uint8(n.caps.Held()), n.attr.Mode
-	if n.known || n.dir != nil && len(n.dir.names) > 0 {
+	if n.known || n.dir != nil && !n.dir.names.Empty() {
 		r.Until = state.Session.Lease.Load()
 	}
 }

@@ -1,9 +1,6 @@
 package client
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
@@ -92,6 +89,7 @@ func (o sessionOwner) KeptNamed(open *wire.SessionOpen, kept []wire.Held) {
 
 // confirm leaves some nodes what is kept, and unpins them.
 func (o sessionOwner) confirm(nodes []*node, kept []wire.Held) {
+	o.c.connected.Store(o.c.ses.Mark())
 	confirmed := make(map[inode.Ino]inode.Rights, len(kept))
 	for _, k := range kept {
 		confirmed[k.Ino] = k.Rights
@@ -144,8 +142,8 @@ func (c *Client) forgetAll(t Notifier, pages bool) {
 		n.tellInherited(t)
 		n.mu.Lock()
 		var names []string
-		if n.dir != nil && n.dir.lent > c.now() {
-			names = slices.Collect(maps.Keys(n.dir.names))
+		if n.dir != nil && n.dir.kernel.until > c.now() {
+			names = n.dir.names.Names()
 		}
 		n.mu.Unlock()
 		for _, name := range names {

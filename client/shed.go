@@ -136,7 +136,7 @@ func (c *Client) candidates(want func(*node) bool) (list []evictedNode) {
 // revocation that came meanwhile would not wait until the kernel has been told. mu is held.
 func (n *node) mayGo() bool {
 	return n.pins.Load() == 1 && !n.active && !n.held && !n.c.finishing() &&
-		(n.dir == nil || n.dir.lent == 0 || n.c.now() >= n.dir.lent+lentSlack)
+		(n.dir == nil || n.dir.kernel.until == 0 || n.c.now() >= n.dir.kernel.until+lentSlack)
 }
 
 func (c *Client) giveBackSome(list []evictedNode, want func(*node) bool) {

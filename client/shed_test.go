@@ -81,7 +81,7 @@ func TestIdleCacheGoesBack(t *testing.T) {
 	holds("at first", append(slices.Clone(files), dir)...)
 	pass(c, uint32(lease/time.Second)+unusedTicks)
 	holds("after a lease, while the kernel may have names,", files[0], files[1], dir)
-	c.withNode(dir, func(n *node) { n.dir.lent = -lentSlack })
+	c.withNode(dir, func(n *node) { n.dir.kernel.until = -lentSlack })
 	pass(c, 0)
 	if holds("after a lease", files[0], files[1]); len(kernel.inos) > 0 {
 		t.Errorf("the kernel was told of %v", kernel.inos)
@@ -152,7 +152,7 @@ func TestRemovedNodesGo(t *testing.T) {
 	noError(t, err)
 	_, err = f.WriteAt(bg, []byte("x"), 0, WriteFlags{Sync: true})
 	noError(t, errors.Join(err, f.Close(), c.Remove(bg, dir.Attr.Ino, "f", false), c.Remove(bg, c.Root(), "d", true)))
-	c.withNode(dir.Attr.Ino, func(n *node) { n.dir.lent = -lentSlack })
+	c.withNode(dir.Attr.Ino, func(n *node) { n.dir.kernel.until = -lentSlack })
 	eventually(t, "the nodes go", func() bool {
 		c.withNode(f.Ino(), func(n *node) {
 			if n.hasPages() && n.dead {

@@ -110,7 +110,7 @@ func (t *table) evict() {
 // needed reports whether a node is in use, an fsync has to fail, or a revocation must be able to tell the kernel its
 // names. mu is held.
 func (t *table) needed(n *node) bool {
-	return n.pins.Load() > 0 || n.held || n.loss.unreported() && !n.dead || n.dir != nil && n.dir.lent > t.c.now()
+	return n.pins.Load() > 0 || n.held || n.loss.unreported() && !n.dead || n.dir != nil && n.dir.kernel.until > t.c.now()
 }
 
 // remove takes out a node that is not needed. mu is held.
@@ -118,7 +118,7 @@ func (t *table) remove(n *node) {
 	t.byUse.Unlink(n)
 	delete(t.nodes, n.ino)
 	if n.dir != nil {
-		t.names.Add(-int64(len(n.dir.names)))
+		t.names.Add(-int64(n.dir.names.Len()))
 		t.c.prefetch.forget(n.ino)
 	}
 	n.forgetCached()

@@ -3,11 +3,13 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -18,6 +20,7 @@ type outcome struct {
 	attr   *inode.Attr
 	name   string    // in this directory, that was changed
 	ino    inode.Ino // what it means since, 0: nothing
+	cookie uint64
 }
 
 // take takes over the answer to a change, on the read goroutine. If the change was made early it is over for n, which
@@ -42,12 +45,9 @@ func (n *node) take(k *session.Call, a *change, r outcome, err error) (out Node)
 		}
 		n.grant(k, r.rights, asked)
 		out = n.seen(r.attr)
-		if a.Waits && r.name != "" {
-			var ok bool
-			if out.EntryTTL, ok = n.learnName(k, r.name, r.ino, r.rights); !ok {
-				n.directory().changed(n, []string{r.name})
-			}
-		}
+	}
+	if r.name != "" {
+		out.EntryTTL = n.takeName(k, a, r, err)
 	}
 	n.mu.Unlock()
 	if a.Waits {
@@ -60,12 +60,25 @@ func (n *node) take(k *session.Call, a *change, r outcome, err error) (out Node)
 	return out
 }
 
+// takeName is take for the name. It returns for how long the kernel may keep the answer to a caller that waits. mu is held.
+func (n *node) takeName(k *session.Call, a *change, r outcome, err error) time.Duration {
+	if err != nil {
+		if !a.Waits {
+			n.dropNames()
+			n.names().Refused(r.name)
+		}
+		return 0
+	}
+	e := dircache.Entry{Name: r.name, Ino: r.ino, Cookie: r.cookie}
+	if n.names().Install(k.Num(), dircache.Changed(e, r.rights, !a.Waits)) && a.Waits {
+		return n.lend(r.name, r.ino)
+	}
+	return 0
+}
+
 // begun adds to or takes from the count of early changes that speak of n. mu is held.
 func (n *node) begun(d int) {
 	n.early += d
-	if n.early == 0 && n.dir != nil {
-		n.dir.forgot = false
-	}
 	if d < 0 {
 		n.timed()
 		n.cond.Broadcast()
@@ -96,7 +109,7 @@ func (n *node) ask(ctx context.Context, req, reply wire.Message, install func(*s
 
 // changeable says whether names in the directory may be changed early. mu is held.
 func (n *node) changeable() bool {
-	return n.can(inode.W) && n.can(inode.D) && n.known && !n.orphan && !n.dead && !n.guarded() && n.directory().listing == 0 &&
+	return n.can(inode.W) && n.can(inode.D) && n.known && !n.orphan && !n.dead && !n.guarded() &&
 		!n.c.table.crowded() // each change leaves a name
 }
 
@@ -106,7 +119,6 @@ func (n *node) renamed(now int64, entries, links int) {
 	n.attr.Size += uint64(entries)
 	n.attr.Nlink += uint32(links)
 	n.used = n.c.now()
-	n.dir.changes++
 }
 
 // spoilt reports an early change that the master refused: something that both
@@ -128,9 +140,7 @@ func (n *node) spoilt(what wire.Message, err error) {
 		n.keepFailure(err, lossFailsSync)
 		n.caps.Drop(caps.All)
 	}
-	if n.dir != nil {
-		n.dir.void(n)
-	}
+	n.dropNames()
 	n.cond.Broadcast()
 	n.mu.Unlock()
 	n.pin()

@@ -166,7 +166,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent)}
 		reply.DirRights = l.caps.GrantAlone(c.s.id, m.Parent, m.Want)
-		reply.Attr = l.attr(res.Ino)
+		reply.Attr, reply.Cookie = l.attr(res.Ino), l.cookie(m.Parent, m.Name)
 		rights := rightsOfMade(m)
 		if l.barriers.MadeBehind(m) || c.s.access().MadeBarred(m) {
 			rights &^= inode.W
@@ -189,6 +189,14 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		return reply
 	})
 	l.begin(c)
+}
+
+// cookie returns the place of a name in listings, so that the mount that has made it can keep its listing.
+func (l *loop) cookie(dir inode.Ino, name string) uint64 {
+	if hidesHistory(l.st, dir, name) {
+		return 0
+	}
+	return l.st.Cookie(dir, name)
 }
 
 func rightsOfMade(m *wire.Make) inode.Rights {
@@ -371,6 +379,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}
 		reply.Rights = l.caps.Grant(c.s.id, res.Ino, inode.R)
 		reply.Whiteout = l.leftWhiteout(c.s, m, &res)
+		reply.Cookie, reply.NewCookie = l.cookie(m.Parent, m.Name), l.cookie(m.NewParent, m.NewName)
 		if res.Gone != 0 {
 			reply.Replaced = true
 			reply.Gone = l.last(&res, res.Gone)
@@ -402,7 +411,7 @@ func (l *loop) link(q *request, m *wire.Link) {
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: l.caps.Holds(m.Parent, c.s.id)}
-		reply.Attr = l.attr(res.Ino)
+		reply.Attr, reply.Cookie = l.attr(res.Ino), l.cookie(m.Parent, m.Name)
 		reply.Rights = l.caps.Grant(c.s.id, res.Ino, inode.R)
 		return reply
 	})

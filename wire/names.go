@@ -88,6 +88,8 @@ type EntryReply struct {
 	Target    []byte // of a symbolic link
 	// Names may come with D for a name that was not found. What it lacks is absent, too. With the feature Release5.
 	Names NameFilter
+	// Cookie is that of the name that a change has made, as in DirEntry; 0: not known. With the feature Release6.
+	Cookie uint64
 }
 
 func (*EntryReply) Kind() Kind { return KindEntryReply }
@@ -107,6 +109,9 @@ func (m *EntryReply) Fields(c *codec.Codec) {
 	c.Bytes(&m.Target, maxText)
 	if has(c, Release5) {
 		c.Bytes((*[]byte)(&m.Names), filterBytes*MaxFiltered)
+	}
+	if has(c, Release6) {
+		c.U64(&m.Cookie)
 	}
 }
 
@@ -270,6 +275,9 @@ type RenameReply struct {
 	NewDirRights inode.Rights
 
 	Whiteout inode.Ino // what the old name has after RenameWhiteout. With the feature Release6
+
+	// The cookies of the old and the new name, as in DirEntry; 0: none, or not known. With the feature Release6.
+	Cookie, NewCookie uint64
 }
 
 func (*RenameReply) Kind() Kind { return KindRenameReply }
@@ -285,6 +293,8 @@ func (m *RenameReply) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.NewDirRights)
 	if has(c, Release6) {
 		codec.Uint(c, &m.Whiteout)
+		c.U64(&m.Cookie)
+		c.U64(&m.NewCookie)
 	}
 }
 

@@ -156,6 +156,15 @@ func (s *State) ReadDir(ino inode.Ino, cookie uint64, max int, fn func(name stri
 	return true
 }
 
+// Cookie returns the cookie that ReadDir gives with a name outside snapshots, or 0 if there is no such name.
+func (s *State) Cookie(parent inode.Ino, name string) uint64 {
+	edge, _, _ := s.findName(parent, name)
+	if edge == 0 {
+		return 0
+	}
+	return s.edges.at(edge).place() + 1
+}
+
 // Target gives a symbolic link's target; false: no symbolic link.
 func (s *State) Target(ino inode.Ino) (string, bool) {
 	slot := s.readable(ino)

@@ -1,0 +1,145 @@
+package dircache
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
+
+// Reply is what one reply of the master says about the names of a directory.
+type Reply struct {
+	kind   replyKind
+	rights inode.Rights // on the directory. Without D the reply may not be cached, although the mount may hold D
+	entry  Entry
+	page   *wire.ReadDirReply
+	after  uint64 // the cookie at which page begins
+}
+
+type replyKind uint8
+
+const (
+	ofLookup replyKind = iota
+	ofSeries
+	ofListing
+	ofEmpty
+	ofChange
+	ofAsync
+)
+
+// Found is the reply to the lookup of a name, which may not exist.
+func Found(name string, r *wire.EntryReply) Reply {
+	return Reply{kind: ofLookup, rights: r.DirRights, entry: Entry{Name: name, Ino: r.Attr.Ino}}
+}
+
+// Page is a part of the listing, or a series of numbered names.
+func Page(req *wire.ReadDir, r *wire.ReadDirReply) Reply {
+	if req.After != "" {
+		return Reply{kind: ofSeries, rights: r.DirRights, page: r}
+	}
+	return Reply{kind: ofListing, rights: r.DirRights, page: r, after: req.Cookie}
+}
+
+// Empty says that the directory has no names.
+func Empty(rights inode.Rights) Reply { return Reply{kind: ofEmpty, rights: rights} }
+
+// Changed is the reply to the mount's own change of a name. async: Queue was told of it.
+func Changed(e Entry, rights inode.Rights, async bool) Reply {
+	if async {
+		return Reply{kind: ofAsync, rights: rights, entry: e}
+	}
+	return Reply{kind: ofChange, rights: rights, entry: e}
+}
+
+// Install takes the reply to a call, after the capabilities that it grants, and reports whether it is good for the cache.
+// The call's number is the reply's generation: it is too old if the mount has given up capabilities since.
+//
+// The lease does not matter. It may be renewed, and no revocation would tell of the mount's own changes meanwhile.
+func (d *Dir) Install(call uint64, r Reply) bool {
+	good := r.rights&inode.D != 0 && d.caps.May(inode.D) && d.caps.Fresh(call)
+	switch {
+	case r.kind == ofChange || r.kind == ofAsync:
+		return d.change(r, good, call < d.host.Connected())
+	case !good:
+	case r.kind == ofLookup:
+		d.learn(r.entry)
+	case r.kind == ofEmpty:
+		d.complete = true
+	case r.kind == ofSeries:
+		d.learnAll(r.page.Entries)
+	default:
+		d.extend(r.after, r.page)
+	}
+	return good
+}
+
+// change follows the mount's own change. resent: the master may have executed it long ago, and only repeats the result.
+func (d *Dir) change(r Reply, good, resent bool) bool {
+	e := r.entry
+	good = good && !resent && d.hasRoom(e.Name)
+	if r.kind == ofAsync {
+		if q := d.dequeue(e.Name); !q.doubted { // D has covered the name all the time, and the kernel may have it
+			good = true
+			if q.ops == 0 {
+				e.Ino = q.ino // a repeated reply may lack it
+			}
+		}
+	}
+	if !good {
+		d.Revoke(e.Name)
+		return false
+	}
+	if resent || e.Ino != 0 && e.Cookie == 0 { // masters before wire.Release6 send no cookie
+		d.listing = nil
+	}
+	d.set(e)
+	return true
+}
+
+func (d *Dir) hasRoom(name string) bool { return !d.host.Crowded() || d.Has(name) }
+
+// learn stores a name that the mount has read.
+func (d *Dir) learn(e Entry) {
+	old, had := d.names[e.Name]
+	if !d.hasRoom(e.Name) {
+		d.Revoke()
+		return
+	}
+	if e.Cookie == 0 {
+		if had && old.ino == e.Ino {
+			return
+		}
+		if had || d.complete && e.Ino != 0 { // it contradicts the listing
+			d.listing = nil
+		}
+	}
+	d.set(e)
+}
+
+func (d *Dir) learnAll(entries []wire.DirEntry) {
+	for i := range entries {
+		e := &entries[i]
+		d.learn(Entry{e.Name, e.Attr.Ino, e.Cookie})
+	}
+}
+
+// extend stores a page. The cached listing grows by it unless that would leave a gap.
+func (d *Dir) extend(after uint64, page *wire.ReadDirReply) {
+	if after == 0 && d.listing == nil {
+		d.listing = &listing{floor: start}
+	}
+	last := position(after)
+	for i := range page.Entries {
+		cookie := page.Entries[i].Cookie
+		if cookie >= last { // as in .snapshot
+			d.listing = nil
+		}
+		last = cookie
+	}
+	if page.End {
+		last = 0
+	}
+	if l := d.listing; l != nil && position(after) >= l.floor {
+		l.floor = min(l.floor, last)
+	}
+	d.learnAll(page.Entries)
+	d.complete = d.complete || d.listing != nil && d.listing.floor == 0
+}
