@@ -138,6 +138,8 @@ type Attr struct {
 	Btime  int64
 	Trash  uint32 // seconds that a removed file stays in the trash
 	Gen    uint64 // raised by every change of this inode
+
+	Version Version // of its contents; only in replies to a mount that holds a capability on it
 }
 
 // atimeAge is for how many nanoseconds an access time is new enough.

@@ -444,19 +444,13 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	if m.Max > 0 {
 		limit = min(limit, int(m.Max))
 	}
-	reply := &wire.ReadDirReply{Parent: q.s.parentOf(l.st, m.Ino), End: true}
+	reply := &wire.ReadDirReply{Parent: q.s.shownParent(l.st, m.Ino), End: true}
 	if m.IfFree && l.caps.Others(m.Ino, sessionID(q.s))&inode.W != 0 {
 		l.refuse(q, status.Busy)
 		return
 	}
 	if !l.settled(q, m.Ino) || !l.trashSettled(q, m.Ino, "") {
 		return
-	}
-	if q.s != nil && l.st.Mirrors(m.Ino) == q.s.root {
-		reply.Parent = q.s.root
-	}
-	if q.s.fenced() && (m.Ino == q.s.rule().Root || l.st.Mirrors(m.Ino) == q.s.rule().Root) {
-		reply.Parent = q.s.rule().Root
 	}
 	view, skipped, last := l.st.Trash().ViewOf(sessionID(q.s)), 0, m.Cookie
 	ok := l.eachEntry(q.s, m, func(name string, cookie uint64, ino inode.Ino) bool {

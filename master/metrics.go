@@ -25,8 +25,8 @@ var kindNames = map[wire.Kind]string{
 	wire.KindLocateChunks: "locate_chunks", wire.KindTrouble: "trouble", wire.KindWho: "who",
 	wire.KindBorrow: "borrow", wire.KindStatDir: "statdir", wire.KindActivity: "activity", wire.KindDiskLoad: "diskload",
 	wire.KindCharge: "charge", wire.KindFaults: "faults", wire.KindAddresses: "addresses",
-	wire.KindFirstChunks: "first_chunks",
-	wire.KindMakeRoom:    "make_room", wire.KindNextChunk: "next_chunk", wire.KindListDelta: "list_delta",
+	wire.KindFirstChunks: "first_chunks", wire.KindRevalidate: "revalidate",
+	wire.KindMakeRoom: "make_room", wire.KindNextChunk: "next_chunk", wire.KindListDelta: "list_delta",
 	wire.KindReceive: "receive", wire.KindReadTail: "read_tail", wire.KindHold: "hold",
 	wire.KindAcquireChunk: "acquire_chunk",
 }

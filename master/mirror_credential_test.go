@@ -21,7 +21,7 @@ var (
 	mirrorsKeep = []string{"ListDelta", wire.AskSnapList, wire.AskSnapCreate, wire.AskSnapHold, wire.AskSnapRemove}
 	mirrorsLack = append(strings.Fields(`Hold Lock LockCancel Reserve Make Link SetAttr WasRead SetXattr RemoveXattr Remove
 		Rename ReadTail SmallFiles Lease LeaseFail NewParts SealStripe Hide Commit StatFS StatDir Borrow HasRoom MakeRoom
-		AcquireChunk`),
+		AcquireChunk Revalidate`),
 		wire.AskFileInfo, wire.AskDirInfo, wire.AskCheckFile, wire.AskGetGoal, wire.AskCount, wire.AskPaths,
 		wire.AskSustained, wire.AskSetGoal, wire.AskSet, wire.AskSetFlags, wire.AskRepair, wire.AskCopyTree, wire.AskCompare,
 		wire.AskShare, wire.AskDropCopy, wire.AskSnapSpace, wire.AskSnapDiff, wire.AskSnapPolicy, wire.AskClasses,

@@ -58,6 +58,7 @@ func (l *loop) reply(q *request, m wire.Message) {
 	}
 	q.over = true
 	q.turn.End()
+	q.addVersions(l, m)
 	l.send(outcome{q: q, m: m})
 	l.endCommand(q, m, nil)
 }

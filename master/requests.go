@@ -100,7 +100,8 @@ var requests = map[wire.Kind]*row{
 		handler: message((*loop).getAttr),
 		allow:   mounts | readOnly, also: when((*loop).holdsAttr, inGrace), confined: confine.OfGetAttr,
 	},
-	wire.KindGetXattr: {handler: message((*loop).getXattr), allow: mounts | readOnly, confined: confine.OfGetXattr},
+	wire.KindRevalidate: {handler: message((*loop).revalidate), allow: mounts | readOnly, confined: confine.Filtered},
+	wire.KindGetXattr:   {handler: message((*loop).getXattr), allow: mounts | readOnly, confined: confine.OfGetXattr},
 	wire.KindListXattr: {
 		handler: message((*loop).listXattr), allow: mounts | readOnly, confined: confine.OfListXattr,
 	},

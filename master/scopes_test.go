@@ -192,6 +192,7 @@ var testedElsewhere = map[string]func(*testing.T){
 	"*wire.SessionOpen": TestClaimsOutsideTheRoot,
 	"*wire.Commit":      TestOutsideInodesArePassedOver,
 	"*wire.WasRead":     TestOutsideInodesArePassedOver,
+	"*wire.Revalidate":  TestOutsideInodesArePassedOver,
 	"*wire.Release":     TestOutsideInodesArePassedOver,
 	wire.AskSustained:   TestListsEndAtTheRoot,
 	wire.AskClasses:     TestListsEndAtTheRoot,
@@ -425,6 +426,11 @@ func TestOutsideInodesArePassedOver(t *testing.T) {
 	guest.ask(wire.AskCount, wire.TreeArgs{Of: wire.CountInfo, GoalArgs: wire.GoalArgs{
 		Ino: uint64(x.own.dir), From: []wire.DirPlace{{Ino: uint64(x.secret.dir)}},
 	}}, &count)
+	var valid wire.RevalidateReply
+	guest.must(&wire.Revalidate{Inos: []inode.Ino{secret.Ino, inode.Root, x.own.dir}}, &valid)
+	if v := valid.Inodes; v[0] != (wire.Revalidated{}) || v[1] != v[0] || v[2].Parent != x.own.dir {
+		t.Errorf("revalidated: %+v", v)
+	}
 	guest.mkfile(x.own.dir, "behind all that")
 	if now := x.keyed.getattr(secret.Ino).Attr; now != secret || count.Info.Inodes != 0 {
 		t.Errorf("%+v has become %+v; counted: %+v", secret, now, count.Info)

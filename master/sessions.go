@@ -77,6 +77,7 @@ type session struct {
 	pending  map[uint64]*change  // changing requests under way, by Seq
 	commands map[uint64]*command // likewise
 	try      uint64              // of the last SessionOpen
+	forks    uint64              // see wire.Timeline
 	process  uint64              // counts the successors that have come
 	codes    map[uint64][]uint32 // of Commits that were refused in part, by Seq; until the mount has them
 
@@ -136,10 +137,11 @@ func (l *loop) sessionOpen(q *request, m *wire.SessionOpen) {
 		s := l.newSession(info)
 		s.root = cmp.Or(s.root, root)
 		l.attach(s, q)
+		forked := s.takeTimeline(l, m)
 		kept := l.confirm(s, m, false, false)
 		l.slog.Info("mount connected", "session", s.id, "host", s.host, "mount", s.mount, "path", s.path, "addr", s.addr,
 			"credential", s.credential())
-		l.reply(q, l.sessionReply(s, kept))
+		l.reply(q, l.sessionReply(s, kept, forked))
 	}
 	k, err := l.admitMount(q, m)
 	if k != nil {
@@ -214,9 +216,10 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	returning, late := s.state == sessionReturning && l.inGrace(), s.mayHaveLost(l, m.Lapsed, state.LostWrite)
 	locked, unlocked := l.takeUpLocks(s, m) // which may disconnect
 	l.attach(s, q)
+	forked := s.takeTimeline(l, m)
 	kept := l.confirm(s, m, returning, late)
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
-	reply := l.sessionReply(s, kept)
+	reply := l.sessionReply(s, kept, forked)
 	reply.LocksLost, reply.Unlocked, reply.KeptCached = !locked, unlocked, l.caps.KeepsCached(s.id)
 	if m.Successor {
 		s.welcomeSuccessor(l, q, reply)
@@ -263,10 +266,10 @@ func (l *loop) attach(s *session, q *request) {
 	l.chunks.Servers.MountConnected(peerOf(q.conn))
 }
 
-func (l *loop) sessionReply(s *session, kept []wire.Held) *wire.SessionReply {
+func (l *loop) sessionReply(s *session, kept []wire.Held, forked bool) *wire.SessionReply {
 	return &wire.SessionReply{
 		Session: s.id, Root: s.root, LeaseMillis: uint32(l.cfg.SessionLease.Milliseconds()),
-		Epoch: l.epoch, Cluster: l.st.Cluster(), Kept: kept, Rule: s.rule(),
+		Epoch: l.epoch, Cluster: l.st.Cluster(), Kept: kept, Rule: s.rule(), Forked: forked,
 	}
 }
 

@@ -54,6 +54,18 @@ func (s *session) readDir(st *state.State, dir inode.Ino, cookie uint64, fn func
 	return snaps.Origin(dir) != 0
 }
 
+// shownParent is what ".." of a directory means to s. It leads neither out of the mount's trash nor out of a credential's
+// root.
+func (s *session) shownParent(st *state.State, dir inode.Ino) inode.Ino {
+	switch {
+	case s.fenced() && (dir == s.rule().Root || st.Mirrors(dir) == s.rule().Root):
+		return s.rule().Root
+	case s != nil && st.Mirrors(dir) == s.root:
+		return s.root
+	}
+	return s.parentOf(st, dir)
+}
+
 // parentOf is State.ParentOf for a mount whose root may lie below that of a snapshot.
 func (s *session) parentOf(st *state.State, dir inode.Ino) inode.Ino {
 	parent := st.ParentOf(dir)

@@ -53,6 +53,9 @@ func Attr(c *codec.Codec, a *inode.Attr) {
 	if has(c, ClassSpace) {
 		c.U8(&a.Class)
 	}
+	if has(c, Release6) {
+		codec.Uint(c, &a.Version)
+	}
 }
 
 // extraShift is where Extra begins among the bits of an encoded mode. Versions that do not know it take the low 12.

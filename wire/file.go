@@ -33,6 +33,7 @@ type AttrReply struct {
 	Opened bool
 	// Unchanged answers Acquire: no mount has changed the file since this one lost inode.SharedW. With Release5, too.
 	Unchanged bool
+	AsOf
 }
 
 func (*AttrReply) Kind() Kind { return KindAttrReply }
@@ -44,6 +45,7 @@ func (m *AttrReply) Fields(c *codec.Codec) {
 		c.Bool(&m.Opened)
 		c.Bool(&m.Unchanged)
 	}
+	m.fields(c)
 }
 
 // What a SetAttr sets: see package inode. SetSubtree goes with SetGoal and SetTrash: everything below, too.
@@ -401,12 +403,14 @@ func (f *CommitFile) Fields(c *codec.Codec) {
 type CommitReply struct {
 	Codes []uint32
 	Attrs []inode.Attr
+	AsOf
 }
 
 func (*CommitReply) Kind() Kind { return KindCommitReply }
 func (m *CommitReply) Fields(c *codec.Codec) {
 	c.U32s(&m.Codes, maxItems)
 	codec.List(c, &m.Attrs, maxItems, attrSize, Attr)
+	m.fields(c)
 }
 
 // WasRead tells when inodes were read, for their access times. Nothing is recalled for it, and

@@ -109,6 +109,8 @@ const (
 	KindAddresses // a chunkserver sends it, too
 	KindAddressesReply
 	KindFirstChunks
+	KindRevalidate
+	KindRevalidateReply
 )
 
 // A chunkserver to the master and back.

@@ -27,7 +27,7 @@ func messages() []Message {
 		&VerifyStripe{}, &LocateChunks{}, &Located{}, &ListDelta{}, &DeltaPage{}, &Receive{}, &Received{},
 		&Glimpse{}, &GlimpseReply{}, &ReadTail{}, &TailReply{}, &Hold{}, &PeekNote{},
 		&AcquireChunk{}, &ChunkReply{}, &RecallChunk{}, &ListCached{}, &CachedPage{}, &Shed{},
-		&Addresses{}, &AddressesReply{}, &FirstChunks{},
+		&Addresses{}, &AddressesReply{}, &FirstChunks{}, &Revalidate{}, &RevalidateReply{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&BeatReply{}, &AskOrigins{}, &OriginsReply{}, &Audit{}, &AuditReply{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &Charge{}, &ChargeReply{}, &Exempt{}, &Throttle{}, &VoidTokens{},

@@ -90,6 +90,9 @@ type EntryReply struct {
 	Names NameFilter
 	// Cookie is that of the name that a change has made, as in DirEntry; 0: not known. With the feature Release6.
 	Cookie uint64
+	// DirVersion is that of the directory of a Lookup. With the feature Release6.
+	DirVersion inode.Version
+	AsOf
 }
 
 func (*EntryReply) Kind() Kind { return KindEntryReply }
@@ -112,7 +115,9 @@ func (m *EntryReply) Fields(c *codec.Codec) {
 	}
 	if has(c, Release6) {
 		c.U64(&m.Cookie)
+		codec.Uint(c, &m.DirVersion)
 	}
+	m.fields(c)
 }
 
 // Make creates an inode of any kind under Name; an empty Name makes a file
@@ -199,6 +204,7 @@ type RemoveReply struct {
 	Parent inode.Attr
 
 	DirRights inode.Rights
+	AsOf
 }
 
 func (*RemoveReply) Kind() Kind { return KindRemoveReply }
@@ -208,6 +214,7 @@ func (m *RemoveReply) Fields(c *codec.Codec) {
 	c.Bool(&m.Orphan)
 	Attr(c, &m.Parent)
 	codec.Uint(c, &m.DirRights)
+	m.fields(c)
 }
 
 // Rename flags, as in renameat2(2).
@@ -278,6 +285,7 @@ type RenameReply struct {
 
 	// The cookies of the old and the new name, as in DirEntry; 0: none, or not known. With the feature Release6.
 	Cookie, NewCookie uint64
+	AsOf
 }
 
 func (*RenameReply) Kind() Kind { return KindRenameReply }
@@ -296,6 +304,7 @@ func (m *RenameReply) Fields(c *codec.Codec) {
 		c.U64(&m.Cookie)
 		c.U64(&m.NewCookie)
 	}
+	m.fields(c)
 }
 
 // Link gives Ino another name. Reply: EntryReply.
@@ -371,6 +380,9 @@ type ReadDirReply struct {
 	End       bool
 	Entries   []DirEntry
 	Chunks    []ChunkLoc // the first one of each entry, or the zero value. With the feature Release5
+	// DirVersion is that of the directory. With the feature Release6.
+	DirVersion inode.Version
+	AsOf
 }
 
 func (*ReadDirReply) Kind() Kind { return KindReadDirReply }
@@ -387,4 +399,8 @@ func (m *ReadDirReply) Fields(c *codec.Codec) {
 	if has(c, Release5) {
 		codec.List(c, &m.Chunks, maxEntries, chunkLocSize, func(c *codec.Codec, l *ChunkLoc) { l.Fields(c) })
 	}
+	if has(c, Release6) {
+		codec.Uint(c, &m.DirVersion)
+	}
+	m.fields(c)
 }

@@ -36,6 +36,8 @@ type SessionOpen struct {
 	// Cached, if it is not empty, has the inodes on which the mount may hold R and D without naming them in Held. It is for
 	// a new leader, which asks for the list later: see ListCached.
 	Cached inode.Filter
+	// Timeline is what the mount has seen of the changelog. With the feature Release6.
+	Timeline Timeline
 }
 
 // MaxHeldLocks is how many locks a SessionOpen or its reply has room for, beside the rest.
@@ -99,6 +101,10 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 		c.Bool(&m.More)
 		codec.List(c, (*[]uint64)(&m.Cached), inode.MaxFilter, 8, (*codec.Codec).U64)
 	}
+	if has(c, Release6) {
+		c.U64(&m.Timeline.Forks)
+		markFields(c, &m.Timeline.Seen)
+	}
 }
 
 // SessionReply grants the session. Rights last until LeaseMillis after the last
@@ -121,6 +127,8 @@ type SessionReply struct {
 	Reserved []inode.Ino
 	// KeptCached says that the mount keeps R and D on the inodes that its Held has not named; see SessionOpen.Cached.
 	KeptCached bool
+	// Forked says that the changelog does not continue SessionOpen.Timeline. With the feature Release6.
+	Forked bool
 }
 
 func (*SessionReply) Kind() Kind { return KindSessionReply }
@@ -147,6 +155,9 @@ func (m *SessionReply) Fields(c *codec.Codec) {
 	}
 	if has(c, Release5) {
 		c.Bool(&m.KeptCached)
+	}
+	if has(c, Release6) {
+		c.Bool(&m.Forked)
 	}
 }
 

@@ -194,6 +194,7 @@ func (s *Session) answered(conn *link.Conn, k *Call, r *link.Reply) {
 	if !s.mine(conn, k) {
 		return // a reply of a connection that has been replaced
 	}
+	s.core.Timeline.Saw(k.Reply)
 	if l, ok := k.Req.(*wire.Lock); ok {
 		s.locks.answered(l, err)
 	}

@@ -34,6 +34,8 @@ type Machine[K any, C comparable] struct {
 	Tries atomic.Uint64 // SessionOpens made
 	Lease atomic.Int64  // when all capabilities end, on the owner's clock
 
+	Timeline Timeline
+
 	conn       C // that takes new requests; zero: none
 	lastNum    uint64
 	pending    map[uint64]*Call[K, C]
@@ -104,6 +106,9 @@ type Outcome struct {
 func (m *Machine[K, C]) Opened(reply *wire.SessionReply, unclaimed []wire.HeldLock) Outcome {
 	o := Outcome{Began: m.ID.Swap(reply.Session) != reply.Session, LostLocks: reply.Unlocked, Reopen: reply.LocksLost}
 	m.Root.Store(uint64(reply.Root))
+	if reply.Forked {
+		m.Timeline.fork()
+	}
 	if failover := m.Epoch.Swap(reply.Epoch) != reply.Epoch; failover && !o.Reopen {
 		o.LostLocks = slices.Concat(unclaimed, o.LostLocks)
 	}

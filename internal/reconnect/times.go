@@ -20,7 +20,9 @@ func (m *Machine[K, C]) Renew(sent, lease time.Duration) {
 
 // Open returns the next SessionOpen, to which the owner adds what it claims.
 func (m *Machine[K, C]) Open() *wire.SessionOpen {
-	return &wire.SessionOpen{Session: m.ID.Load(), Try: m.Tries.Add(1), Root: inode.Ino(m.Root.Load())}
+	return &wire.SessionOpen{
+		Session: m.ID.Load(), Try: m.Tries.Add(1), Root: inode.Ino(m.Root.Load()), Timeline: m.Timeline.get(),
+	}
 }
 
 // Lapsed is SessionOpen.Lapsed at the moment of sending.

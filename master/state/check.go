@@ -143,7 +143,9 @@ func (c *checker) dir(slot uint32) error {
 	d := s.dirs.at(n.ext)
 	subdirs, count := uint32(0), uint32(0)
 	var bad error
+	var sum uint64
 	s.nodes.ascend(&d.names, 0, maxPlace, func(place uint64, edge uint32) bool {
+		sum ^= s.nameSum(s.edges.at(edge))
 		e := s.edges.at(edge)
 		if e.parent != slot || e.place() != place || place >= d.next {
 			bad = fmt.Errorf("place %d is taken by name %d of directory slot %d, place %d", place, edge, e.parent, e.place())
@@ -163,6 +165,8 @@ func (c *checker) dir(slot uint32) error {
 		return bad
 	case count != d.names.count:
 		return fmt.Errorf("%d names, its tree counts %d", count, d.names.count)
+	case sum != d.sum:
+		return fmt.Errorf("its names have the sum %#x, not %#x", sum, d.sum)
 	case s.traitsOf(n).nlink != want:
 		return fmt.Errorf("%d links, %d directories in it", s.traitsOf(n).nlink, subdirs)
 	}

@@ -98,6 +98,9 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 	if err := loadShort(l.s, run); err != nil {
 		return nil, err
 	}
+	if err := loadNameSums(l.s, run); err != nil {
+		return nil, err
+	}
 	l.s.Trash().loaded()
 	SnapsOf(l.s).loaded()
 	if err := l.s.loadQuotas(run); err != nil {

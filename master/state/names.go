@@ -108,6 +108,7 @@ func (s *State) addName(parent, child uint32, name string) {
 	}
 	s.names.insert(edgeChain{s}, edge, h)
 	s.enter(parent, edge)
+	s.toggleName(edge)
 
 	n := s.inodes.mut(child)
 	if n.name == 0 {
@@ -147,6 +148,7 @@ func (s *State) leave(dir, edge uint32) {
 func (s *State) freeEdge(edge uint32) {
 	e := *s.edges.at(edge)
 	s.names.remove(edgeChain{s}, edge, hashBytes(s.nameSeed(e.parent), s.nameOf(&e)))
+	s.toggleName(edge)
 	s.leave(e.parent, edge)
 	s.blobs.drop(e.name, int(e.length))
 	s.edges.release(edge, edgeRec{})
@@ -189,6 +191,7 @@ func (s *State) moveName(edge, parent uint32, name string) {
 	SnapsOf(s).keepName(edge)
 	e := *s.edges.at(edge)
 	s.names.remove(edgeChain{s}, edge, hashBytes(s.nameSeed(e.parent), s.nameOf(&e)))
+	s.toggleName(edge)
 	if e.parent != parent {
 		s.leave(e.parent, edge)
 		s.enter(parent, edge)
@@ -201,6 +204,7 @@ func (s *State) moveName(edge, parent uint32, name string) {
 	m := s.edges.mut(edge)
 	m.parent, m.name, m.length, m.tag = parent, put(&s.blobs, name), uint8(len(name)), edgeTag(h)
 	s.names.insert(edgeChain{s}, edge, h)
+	s.toggleName(edge)
 }
 
 // swapNames lets two edges name each other's inode.
@@ -216,8 +220,15 @@ func (s *State) swapNames(a, b uint32) {
 	}
 	s.replaceName(ea.child, a, b)
 	s.replaceName(eb.child, b, a)
-	s.edges.mut(a).child = eb.child
-	s.edges.mut(b).child = ea.child
+	s.setChild(a, eb.child)
+	s.setChild(b, ea.child)
+}
+
+// setChild lets an edge name another inode.
+func (s *State) setChild(edge, child uint32) {
+	s.toggleName(edge)
+	s.edges.mut(edge).child = child
+	s.toggleName(edge)
 }
 
 func (s *State) replaceName(slot, old, edge uint32) {

@@ -125,6 +125,7 @@ type dirRec struct {
 	next  uint64 // place of the next new name
 	names tree   // place -> edge
 	tally uint32 // first of the tallyRecs
+	sum   uint64 // of its names; no image has it (version.go)
 }
 
 func (d *dirRec) fields(c *codec.Codec) {

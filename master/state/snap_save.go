@@ -125,6 +125,7 @@ func (t Snaps) copyName(e edgeRec, version uint32) {
 	*s.edges.mut(edge) = e
 	s.names.insert(edgeChain{s}, edge, h)
 	s.nodes.insert(&s.dirs.mut(s.inodes.at(e.parent).ext).names, e.place(), edge)
+	s.toggleName(edge)
 }
 
 // wants reports whether a snapshot reads a chunk slot in its living file.

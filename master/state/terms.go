@@ -120,6 +120,16 @@ func (t Terms) Judge(m chunk.Mark, end uint64) Standing {
 	return Behind
 }
 
+// Continues reports whether the changelog has the entry of a mark, and no Leap behind it. end is as for Judge.
+func (t Terms) Continues(m chunk.Mark, end uint64) bool {
+	list := t.s.terms.list
+	i := slices.IndexFunc(list, func(k term) bool { return k.id == m.Term })
+	if i >= 0 && i < len(list)-1 {
+		end = list[i].end
+	}
+	return i >= 0 && m.Index <= end && m.Term>>leapsShift == t.leaps()
+}
+
 // grant notes that a chunk has got a number or a lease.
 func (t Terms) grant() {
 	table := &t.s.terms

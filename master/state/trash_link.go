@@ -91,7 +91,8 @@ func (t Trash) swapInode(x, slot uint32) (old uint32) {
 	s.move(old, e.dir, 0)
 	s.inodes.mut(old).name = 0
 	e.filled = false
-	e.inode, s.edges.mut(edge).child, s.inodes.mut(slot).name = slot, slot, edge
+	e.inode, s.inodes.mut(slot).name = slot, edge
+	s.setChild(edge, slot)
 	s.move(slot, 0, e.dir)
 	s.trash.byInode.insert(entryChain(t), x, mix(uint64(slot)))
 	t.recharge(x)

@@ -136,7 +136,8 @@ func (u *upgrade) splitNames(file uint32) {
 		rec := *s.links.at(l)
 		if dir := s.edges.at(rec.edge).parent; s.trashedV1(dir) {
 			link := s.newLinkTo(file)
-			s.edges.mut(rec.edge).child, s.inodes.mut(link).name = link, rec.edge
+			s.setChild(rec.edge, link)
+			s.inodes.mut(link).name = rec.edge
 			s.move(link, 0, dir)
 			last.next = rec.next
 			s.links.release(l, linkRec{})

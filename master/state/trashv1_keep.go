@@ -169,8 +169,10 @@ func (s *State) comeAnew(slot uint32) {
 	s.eachName(slot, func(edge uint32) bool {
 		dir := s.edges.at(edge).parent
 		if d := s.dirs.at(s.inodes.at(dir).ext); s.edges.at(edge).place()+1 != d.next {
+			s.toggleName(edge)
 			s.leave(dir, edge)
 			s.enter(dir, edge)
+			s.toggleName(edge)
 		}
 		s.expect(dir, keep)
 		return true

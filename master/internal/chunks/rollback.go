@@ -30,6 +30,8 @@ type Rollback struct {
 	vouched   bool   // a chunkserver has agreed
 	lagging   [2]markAt
 
+	wasCurrent bool // spares Vouched the look at all chunkservers
+
 	ahead    map[chunk.Server]uint64 // chunkservers that have seen more, with their epochs
 	diverged map[chunk.Server]string // those that are refused, with their addresses
 	foreign  chunk.ID                // a copy with a number that was never given; 0: none is known
@@ -105,6 +107,19 @@ func (r *Rollback) latest() chunk.Mark {
 		return chunk.Mark{}
 	}
 	return chunk.Mark{Term: id, Index: r.host.Index()}
+}
+
+// Vouched returns the mark of the last entry, or zero while the chunkservers may have other bytes than the changelog says.
+func (r *Rollback) Vouched() chunk.Mark {
+	if r.wasCurrent = r.wasCurrent || r.Current(); !r.wasCurrent || r.Behind() {
+		return chunk.Mark{}
+	}
+	return r.latest()
+}
+
+// Forked reports whether the changelog does not continue the one of which a mount has seen a mark.
+func (r *Rollback) Forked(seen chunk.Mark) bool {
+	return seen != chunk.Mark{} && !r.terms().Continues(seen, r.end())
 }
 
 // markFor returns what a chunkserver is to keep, or zero. One that is still reporting may yet prove the master behind.

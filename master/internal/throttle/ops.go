@@ -26,7 +26,7 @@ func counts(kind wire.Kind) bool {
 	switch kind {
 	case wire.KindLookup, wire.KindReadDir, wire.KindReadlink, wire.KindGetAttr, wire.KindGetXattr, wire.KindListXattr,
 		wire.KindMake, wire.KindLink, wire.KindSetAttr, wire.KindSetXattr, wire.KindRemoveXattr, wire.KindRemove,
-		wire.KindRename, wire.KindAdmin:
+		wire.KindRename, wire.KindRevalidate, wire.KindAdmin:
 		return true
 	}
 	return false

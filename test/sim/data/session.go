@@ -338,6 +338,7 @@ func (m *mount) send(c *link.Conn, k *request) {
 		case reconnect.Elsewhere(err):
 			c.Close()
 		case m.ses.Awaits(&k.Call, c):
+			m.ses.Timeline.Saw(k.reply)
 			k.finish(err)
 			m.ses.End(&k.Call)
 		}
