@@ -97,9 +97,6 @@ func (sc *scout) run(conn *link.Conn) {
 		if !p.Slow() {
 			stirs = nil
 		}
-		if lived == 0 && s.awaited() {
-			wait = reconnect.Awaited(wait, quiet)
-		}
 		select {
 		case <-time.After(wait):
 		case <-stirs:
@@ -153,13 +150,6 @@ func (s *Session) quiet() (time.Duration, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Since(s.stirred), s.stirs
-}
-
-// awaited reports whether requests wait while no master is connected.
-func (s *Session) awaited() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.reached == 0 && s.core.Waiting() > 0
 }
 
 // away waits while the session uses a connection.

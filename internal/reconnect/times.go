@@ -40,8 +40,7 @@ const (
 	Weary    = time.Minute // without news of any master, after which they grow
 	Slowest  = time.Second // to this
 
-	steady = time.Second      // a connection that lives longer was a success
-	eager  = 10 * time.Second // after the loss of a master, see Awaited
+	steady = time.Second // a connection that lives longer was a success
 )
 
 // Pace says when one master is dialed again. Attempts follow each other closely at first: a master that was lost is
@@ -60,15 +59,6 @@ func (p *Pace) Next(lived, quiet time.Duration) time.Duration {
 		p.wait = min(2*p.wait, Longest)
 	}
 	return p.wait
-}
-
-// Awaited shortens a pause of Next while programs wait and no master is connected. A master that starts shakes hands in
-// the order of arrival, so those mounts then come before the idle ones.
-func Awaited(pause, quiet time.Duration) time.Duration {
-	if quiet < eager {
-		return Shortest
-	}
-	return pause
 }
 
 // Slow reports whether the pause is one of those after a long time.

@@ -35,12 +35,3 @@ func TestPace(t *testing.T) {
 		t.Errorf("a pause of %v after a connection that ended at once", p.wait)
 	}
 }
-
-func TestAwaited(t *testing.T) {
-	if got := Awaited(Longest, time.Second); got != Shortest {
-		t.Errorf("programs wait, and the pause is %v", got)
-	}
-	if got := Awaited(Longest, eager); got != Longest {
-		t.Errorf("no master has come for long, and the pause is %v", got)
-	}
-}
