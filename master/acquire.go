@@ -199,17 +199,17 @@ func (l *loop) inTurn(q *request, ino inode.Ino, shared bool) bool {
 	return q.turn.Due()
 }
 
-// inDirTurn reports whether q may look at a directory now. If it has to wait for its mount's turn there, it is served
+// inDirSlice reports whether q may look at a directory now. If it has to wait for its mount's time slice, it is served
 // again. One that has gone on before does not wait a second time.
-func (l *loop) inDirTurn(q *request, dir inode.Ino) bool {
+func (l *loop) inDirSlice(q *request, dir inode.Ino) bool {
 	if q.arrived != 0 {
 		return true
 	}
-	left := l.caps.AwaitTurn(q.s.id, dir)
+	left := l.caps.AwaitSlice(q.s.id, dir)
 	if left == 0 {
 		return true
 	}
-	over := wait.Condition{Event: wait.TurnOver, Key: uint64(dir)}
+	over := wait.Condition{Event: wait.SliceOver, Key: uint64(dir)}
 	if l.waits.Count(over) == 0 {
 		host{l}.After(time.Duration(left), func() { l.waits.Wake(over) })
 	}

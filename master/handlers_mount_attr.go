@@ -19,7 +19,7 @@ func (l *loop) getAttr(q *request, m *wire.GetAttr) {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
 	}
-	if !l.inDirTurn(q, m.Ino) || !l.glimpsed(q, m.Ino) {
+	if !l.inDirSlice(q, m.Ino) || !l.glimpsed(q, m.Ino) {
 		return
 	}
 	if m.Sync {

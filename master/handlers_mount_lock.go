@@ -1,9 +1,11 @@
 package master
 
 import (
+	"time"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/lockset"
-	"github.com/varvefs/varve/master/internal/turns"
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -23,7 +25,7 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 	if m.Test {
 		l.turns.Clear(&r)
 	} else if l.turns.Take(&r, l.nanos()) {
-		l.expireTurn(q.s.id, m)
+		l.expireTurn(q.s.id)
 		l.reply(q, &wire.LockReply{Type: m.Type, Start: m.Start, End: m.End, Pid: m.Pid})
 		return
 	}
@@ -54,6 +56,7 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 	case status.OK:
 		l.reply(q, &wire.LockReply{Type: m.Type, Start: m.Start, End: m.End, Pid: m.Pid})
 	case status.Again: // waits
+		l.probeRoundTrip(q)
 	case status.NoSpace:
 		l.refuse(q, status.Limitf(code, "too many locks on this file, of this client or in the cluster; release some"))
 	default:
@@ -72,10 +75,22 @@ func (l *loop) lockRequest(q *request, m *wire.Lock) locks.Request {
 }
 
 // expireTurn has an unlock in a session's turn carried out if the session stays away.
-func (l *loop) expireTurn(id uint64, m *wire.Lock) {
-	if m.Type == wire.LockFree {
-		host{l}.After(turns.Gap, func() { l.turns.Expire(id, l.nanos()) })
+func (l *loop) expireTurn(id uint64) {
+	if left := l.turns.Expire(id, l.nanos()); left > 0 {
+		host{l}.After(time.Duration(left), func() { l.turns.Expire(id, l.nanos()) })
 	}
+}
+
+// probeRoundTrip measures how soon a mount that waits for a lock can follow an answer with a request.
+func (l *loop) probeRoundTrip(q *request) {
+	measured, in, sent := l.turns.Probe(q.s.id), l.in, l.nanos()
+	if measured == nil {
+		return
+	}
+	q.conn.Start(&wire.Ping{}, nil, func(r *link.Reply) { // any answer will do, even that it does not know the request
+		r.Free()
+		in.post(func(l *loop) { measured(l.nanos() - sent) })
+	})
 }
 
 // testLock names the lock in r's way; another mount's process numbers mean

@@ -36,7 +36,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 		l.refuse(q, status.NameTooLong)
 		return
 	}
-	if !l.inDirTurn(q, m.Parent) || !l.settled(q, m.Parent) || !l.trashSettled(q, m.Parent, m.Name) {
+	if !l.inDirSlice(q, m.Parent) || !l.settled(q, m.Parent) || !l.trashSettled(q, m.Parent, m.Name) {
 		return // its names are being changed by another mount that alone knows them
 	}
 	if l.lookupTrash(q, m) {
@@ -66,7 +66,8 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	l.reply(q, reply)
 }
 
-// filterNames spares a mount the lookups of the names that it makes in its turn. A credential may not allow listings.
+// filterNames spares a mount the lookups of the names that it makes in its time slice.
+// A credential may not allow listings.
 func (l *loop) filterNames(q *request, dir *inode.Attr) wire.NameFilter {
 	if dir.Size > wire.MaxFiltered || !q.conn.Has(wire.Release5) || q.s.confined() ||
 		l.conflicts.MarkedByOthers(dir.Ino, q.s.id) || !l.caps.FirstMisses(q.s.id, dir.Ino) {

@@ -6,34 +6,25 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/timeslice"
 	"github.com/varvefs/varve/wire"
 )
 
-// A hand-over of a file costs round trips and syncs, and a call under the capability only microseconds. So a mount that
-// had to ask for R or W keeps it for a minimum hold time, as GFS2 keeps a busy lock: a revocation begins only when that
-// time is over, or when the programs have stopped using the file. To the master this is a slow network.
+// A mount that had to ask for R or W on a file holds it for a time slice: a revocation begins only when that is over.
+// To the master this is a slow network.
 
-const (
-	holdFactor = 4 // times the duration of the last hand-over
-	holdLeast  = int64(5 * time.Millisecond)
-	holdMost   = int64(50 * time.Millisecond) // a call waits this long for each mount that is ahead of it
-	holdBytes  = 8 << 20                      // written under one hold; the hand-over has to flush them
+// holdBytes is how much may be written under one hold. The hand-over has to flush it.
+const holdBytes = 8 << 20
 
-	idleLeast = int64(time.Millisecond) // without a use, after which a hold ends
-	idleShare = 16                      // a long hold waits this fraction of its length instead
-)
-
-// hold is the minimum hold time of a file. Times are monotonic.
+// hold is the time slice of a file.
 type hold struct {
-	until    int64 // 0: there is none
-	used     int64 // when the last use ended
+	timeslice.Slice
+
 	handOver int64 // how long the last revocation took, at least 1; 0: there has been none
 	bytes    int32 // written so far
 	right    inode.Rights
 	wanted   bool // a revocation waits for its end
 }
-
-func (h *hold) length() int64 { return min(max(holdFactor*h.handOver, holdLeast), holdMost) }
 
 // beginHold follows the grant of r to a program that has waited for it.
 func (f *Inode) beginHold(r inode.Rights) {
@@ -45,7 +36,7 @@ func (f *Inode) beginHold(r inode.Rights) {
 	}
 	f.endHold()
 	h, now := &f.hold, f.m.Host.Now()
-	h.until, h.used, h.bytes, h.right = now+h.length(), now, 0, r
+	h.Slice, h.bytes, h.right = timeslice.Begin(now, h.handOver, 0), 0, r
 }
 
 // EndHold lets a revocation begin at once. It is for a program that closes or unlocks the file, and a mount that ends.
@@ -60,12 +51,13 @@ func (f *Inode) endHold() {
 	if f.hold.wanted {
 		f.owner.Wake()
 	}
-	f.hold.until, f.hold.wanted = 0, false
+	f.hold.Slice, f.hold.wanted = timeslice.Slice{}, false
 }
 
 // usedInHold notes the end of a use.
 func (f *Inode) usedInHold() {
-	if f.hold.used = f.m.Host.Now(); f.hold.used >= f.hold.until {
+	now := f.m.Host.Now()
+	if f.hold.Use(now); now >= f.hold.Limit() {
 		f.endHold()
 	}
 }
@@ -78,7 +70,7 @@ func (f *Inode) Wrote(index uint32, n int) {
 		w.Interleave()
 		f.leaseEarly(w)
 	}
-	if h.until == 0 {
+	if h.Limit() == 0 {
 		return
 	}
 	if h.bytes == 0 && h.handOver != 0 {
@@ -116,15 +108,14 @@ func (f *Inode) leaseEarly(w *writeback.Chunk) {
 // holdLeft is how long the hold lasts at least, if nothing ends it; it is not positive when it is over.
 func (f *Inode) holdLeft() int64 {
 	h := &f.hold
-	if h.until == 0 || f.over() || !f.caps.May(h.right) {
+	if h.Limit() == 0 || f.over() || !f.caps.May(h.right) {
 		return 0
 	}
 	now := f.m.Host.Now()
-	used := h.used
 	if f.caps.Used(inode.R | inode.W) {
-		used = now
+		h.Use(now)
 	}
-	return min(h.until, used+max(idleLeast, h.length()/idleShare)) - now
+	return h.End() - now
 }
 
 // delayer returns the file whose hold a wire.Recall waits for, or nil. It has one answer, so it waits only if all its items
@@ -134,7 +125,7 @@ func delayer(msg *wire.Recall, files []*Inode) (first *Inode) {
 	for i, f := range files {
 		item := &msg.Items[i]
 		f.owner.Lock()
-		held, until := len(item.Names) == 0 && item.Keep&f.hold.right == 0 && f.holdLeft() > 0, f.hold.until
+		held, until := len(item.Names) == 0 && item.Keep&f.hold.right == 0 && f.holdLeft() > 0, f.hold.Limit()
 		f.owner.Unlock()
 		if !held {
 			return nil
@@ -150,7 +141,7 @@ func delayer(msg *wire.Recall, files []*Inode) (first *Inode) {
 func (f *Inode) awaitHold() {
 	f.owner.Lock()
 	defer f.owner.Unlock()
-	for until := f.hold.until; f.hold.until == until; {
+	for until := f.hold.Limit(); f.hold.Limit() == until; {
 		left := f.holdLeft()
 		if left <= 0 {
 			f.EndHold()

@@ -176,7 +176,7 @@ func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
 // Leave ends a use of Enter.
 func (f *Inode) Leave(r inode.Rights) {
 	f.caps.Unuse(r)
-	if f.hold.until != 0 {
+	if f.hold.Limit() != 0 {
 		f.usedInHold()
 	}
 	if !f.hold.wanted { // else only the delayed revocation waits, and it has a timer

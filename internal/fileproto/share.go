@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/timeslice"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -160,7 +161,7 @@ func (f *Inode) YieldChunk(m *wire.RecallChunk) {
 	if k := s.chunks[index]; k != nil {
 		f.holdChunk(index, k, m.Patience)
 	}
-	k := s.lock(index)
+	k, began := s.lock(index), f.m.Host.Now()
 	k.owned = false
 	k.yielding++
 	f.deliverChunk(index)
@@ -170,23 +171,25 @@ func (f *Inode) YieldChunk(m *wire.RecallChunk) {
 	f.owner.Lock()
 	defer f.owner.Unlock()
 	k.yielding--
+	f.hold.handOver = max(1, f.m.Host.Now()-began)
 	s.tidy(index, k)
 	f.owner.Wake()
 }
 
 // Mounts that write interleaved blocks get on only if each writes all its blocks of a chunk in one turn, and the next
-// chunk while another mount has this one. So beyond holdMost a hold lasts while the writes move on through the chunk, for
+// chunk while another mount has this one. So a time slice is extended while the writes move on through the chunk, for
 // as long as the master has patience, and while they wait for the line.
 const (
-	holdCrossing = int64(10 * time.Second) // in which they would cross the chunk, at the least pace that counts
-	holdPaced    = int64(3 * time.Second)  // the most for the line, which then takes as long for any hand-over
+	holdCrossing = int64(10 * time.Second)     // in which they would cross the chunk, at the least pace that counts
+	holdPaced    = int64(3 * time.Second)      // the most for the line, which then takes as long for any hand-over
+	holdLag      = int64(2 * time.Millisecond) // for which a busy program may wait for a processor
 )
 
-// holdChunk is the minimum hold time of a chunk. What is written meanwhile is sent at once.
+// holdChunk waits for the end of the time slice of a chunk. What is written meanwhile is sent at once.
 func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 	s, began, from := f.share, f.m.Host.Now(), k.at
-	looked, paced := began, int64(0)
-	for ; k.owned && !f.over(); f.sleep(f.m.Life, time.Duration(idleLeast)) {
+	slice, looked, paced := timeslice.Begin(began, f.hold.handOver, holdLag), began, int64(0)
+	for ; k.owned && !f.over(); f.sleep(f.m.Life, time.Duration(timeslice.IdleLeast)) {
 		now, w, here := f.m.Host.Now(), f.data.Chunk(index), s.last == index
 		if k.asking { // the write for which it was granted comes first
 			continue
@@ -198,12 +201,12 @@ func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 			k.used, paced = now, paced+now-looked
 		}
 		looked = now
-		idle := now-k.used >= idleLeast
-		if here { // the program may only be waiting for a processor, and the bytes have to be sent anyway
-			idle = now-k.used >= holdMost/idleShare && (w == nil || w.Calm())
+		if slice.Use(k.used); w != nil && !w.Calm() { // the bytes have to be sent anyway
+			slice.Use(now)
 		}
+		left := k.used <= s.rested || !here && now-k.used >= timeslice.IdleLeast
 		earned := int64(max(k.at, from)-from) * (holdCrossing / chunk.Size)
-		if idle || k.used <= s.rested || now-began >= holdMost+min(earned, patience)+min(paced, holdPaced) {
+		if left || now >= slice.Extended(min(earned, patience)+min(paced, holdPaced)).End() {
 			return
 		}
 		if w != nil {

@@ -360,12 +360,6 @@ func TestContended(t *testing.T) {
 	if c.Is(8, 1020*ms) || c.InRow(7, 2) != 0 {
 		t.Error("it knows more than it was told")
 	}
-	for dir := range inode.Ino(3 * maxWatched) {
-		c.Changed(dir, 1, 3000*ms+int64(dir))
-	}
-	if len(c.dirs) > maxWatched {
-		t.Errorf("%d directories are watched", len(c.dirs))
-	}
 }
 
 // TestFewChangesInALargeDirectory do not cost the holders of D all its names.
@@ -382,6 +376,7 @@ func TestFewChangesInALargeDirectory(t *testing.T) {
 }
 
 func TestLookupsEndContention(t *testing.T) {
+	const quietAfter = 32
 	c := NewContended()
 	c.Changed(7, 1, 1)
 	for range 3 {

@@ -1,7 +1,7 @@
-// Package caps knows which session holds which capabilities (inode.Rights) on which inode, what it is
-// being asked to give back, and which directories are contended.
+// Package caps knows which session holds which capabilities (inode.Rights) on which inode, and what it is
+// being asked to give back.
 //
-// The loop of package master owns a Table and a Contended, and is the only one to call them. They are pure:
+// The loop of package master owns a Table, and is the only one to call it. It is pure:
 // sessions are the numbers that the changelog gave them, times are nanoseconds from any beginning that the
 // caller keeps to, and what is to be sent is handed out. Whether a session can still be asked for anything, and
 // what else is in the way of a capability, is for the loop to say.

@@ -17,7 +17,7 @@ var sharingMutations = []aimed{
 	{mutation{"share-no-hold", "a file is handed over for each call", "internal/fileproto/recall.go",
 		"	if held == nil {\n", "	if true {\n"}, holds},
 	{mutation{"share-idle-hold", "a mount keeps a file that its programs do not use", "internal/fileproto/hold.go",
-		"min(h.until, used+", "max(h.until, used+"}, holds},
+		"h.End() - now", "h.Limit() - now"}, holds},
 
 	{mutation{"shared-commit-cuts", "a writer's Commit takes back what others have added", "master/state/shared_commit.go",
 		"max(f.Size, n.size), max(f.Mtime, n.mtime)", "f.Size, max(f.Mtime, n.mtime)"}, parallel},
@@ -37,6 +37,6 @@ var sharingMutations = []aimed{
 		"seized && left == (wire.Note{Size: a.Size, Mtime: a.Mtime})", "seized && left.Size == a.Size"}, scripted},
 	{mutation{"shared-size-of-unsent", "a hand-over commits a size above bytes that were not sent", "client/writeback/commit.go",
 		" || how == CommitYielded {", " {"}, scripted},
-	{mutation{"shared-no-pipeline", "interleaved writers take turns of 50 ms in one chunk", "internal/fileproto/share.go",
+	{mutation{"shared-no-pipeline", "interleaved writers get only short time slices in one chunk", "internal/fileproto/share.go",
 		"min(earned, patience)", "0*earned"}, scripted},
 }

@@ -73,7 +73,7 @@ func (m *Manager) GrantAlone(id uint64, dir inode.Ino, want bool) inode.Rights {
 		return m.table.Holds(dir, id)
 	}
 	if m.resolve(dir); m.table.Others(dir, id) != 0 {
-		if m.contended.InRow(dir, id) >= aloneAfter {
+		if m.dirs.Of(dir).InRow(id) >= aloneAfter {
 			m.RevokeOthers(nil, id, dir, caps.All)
 		}
 		return m.table.Holds(dir, id)

@@ -7,7 +7,7 @@
 //   - shared.go decides when W is shared, and divides the chunks of such a file among its writers.
 //   - queue.go has the order in which waiting requests are served.
 //   - patterns.go saves revocations where it knows how an inode is used.
-//   - dirturns.go lets a few mounts take turns in a directory that they all keep changing.
+//   - dirs.go gives a few mounts time slices in a directory that they all keep changing.
 //   - claims.go decides what a mount keeps on a new connection.
 //   - unlisted.go stands in for what mounts have cached until a new leader has their lists.
 //   - summary.go keeps in the changelog what a mount may hold, for a leader to which it does not come.
@@ -28,6 +28,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/contention"
 	"github.com/varvefs/varve/master/state"
 )
 
@@ -112,19 +113,19 @@ type View interface {
 // Manager has the capabilities of all sessions.
 type Manager struct {
 	View
-	patterns
 	unlisted
 
-	host      Host
-	table     *caps.Table
-	contended *caps.Contended
-	sessions  map[uint64]*session
-	openers   openers
-	queues    map[inode.Ino]*queue
-	budget    int    // of records; 0: there is none
-	clock     uint64 // counts grants of W and requests that queue
-	tenures   map[writer]tenure
-	shared    map[inode.Ino]*chunkLocks // has each file with inode.SharedW; nil: an earlier leader has granted that
+	host       Host
+	table      *caps.Table
+	dirs       contention.Table
+	migrations map[inode.Ino]migration
+	sessions   map[uint64]*session
+	openers    openers
+	queues     map[inode.Ino]*queue
+	budget     int    // of records; 0: there is none
+	clock      uint64 // counts grants of W and requests that queue
+	tenures    map[writer]tenure
+	shared     map[inode.Ino]*chunkLocks // has each file with inode.SharedW; nil: an earlier leader has granted that
 
 	Disabled optim.Set
 }
@@ -181,12 +182,9 @@ type session struct {
 func New(host Host) *Manager {
 	table := caps.New()
 	return &Manager{
-		View: table, host: host, table: table, contended: caps.NewContended(),
+		View: table, host: host, table: table, migrations: map[inode.Ino]migration{},
 		sessions: map[uint64]*session{}, openers: openers{},
 		queues: map[inode.Ino]*queue{}, tenures: map[writer]tenure{}, shared: map[inode.Ino]*chunkLocks{},
-		patterns: patterns{
-			crowds: map[inode.Ino]int64{}, migrations: map[inode.Ino]migration{}, turns: map[inode.Ino]*dirTurns{},
-		},
 	}
 }
 

@@ -2,6 +2,7 @@ package grants
 
 import (
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 )
@@ -50,7 +51,7 @@ func TestCrowdedDirectory(t *testing.T) {
 	if got := f.m.Grant(a, dir, inode.R); got != 0 {
 		t.Errorf("after changes that overlap a mount gets %v", got)
 	}
-	f.Advance(crowdedFor)
+	f.Advance(100 * time.Millisecond)
 	if got := f.m.Grant(a, dir, inode.R); got != inode.R {
 		t.Errorf("when all is quiet a mount gets %v", got)
 	}

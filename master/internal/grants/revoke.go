@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/contention"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 )
@@ -83,20 +84,21 @@ func (m *Manager) SilentWriter(match func(inode.Ino) bool) (found uint64) {
 // contended directory they lose D altogether: a revocation for each name would cost more than asking for a name again.
 // In a large one a few changes are not worth that.
 func (m *Manager) RevokeName(w *wait.Group, by uint64, dir inode.Ino, name string) {
-	m.noteCrowd(by, dir)
-	m.countChange(by, dir)
-	contended := m.contended.Changed(dir, by, m.host.Nanos())
+	// The holder of W only sends what another's change waits for.
+	overlaps, now := by != 0 && !m.writes(by, dir) && m.host.MarkedByOthers(dir, by), m.host.Nanos()
+	record := m.dirs.Changed(dir, by, overlaps, now)
+	contended := record.Mode(now) != contention.Exclusive
 	var few [4]caps.Holder
 	holders := m.Holders(few[:0], dir, by, inode.D)
 	if contended && len(holders) > 0 {
 		a, _ := m.host.State().Attr(dir)
-		contended = m.contended.Outweighs(dir, a.Size)
+		contended = record.Outweighs(a.Size)
 	}
 	for _, h := range holders {
 		switch {
 		case contended || m.sessions[h.Session].Gone():
 			m.Revoke(w, h.Session, dir, 0)
-		case m.table.RevokeName(dir, name, h.Session, m.host.Nanos(), w.Add()):
+		case m.table.RevokeName(dir, name, h.Session, now, w.Add()):
 			m.asked(h.Session, dir)
 		}
 	}

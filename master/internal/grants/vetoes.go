@@ -17,7 +17,7 @@ func (m *Manager) allowed(s *session, ino inode.Ino, want inode.Rights) inode.Ri
 	if want&inode.W == 0 && m.overBudget(s, ino) {
 		return 0
 	}
-	if m.crowded(ino) && !m.hasTurn(s.id, ino) && !m.Queued(ino) { // an Acquire gets what it has waited for
+	if m.dirs.Of(ino).Crowded(s.id, m.host.Nanos()) && !m.Queued(ino) { // an Acquire gets what it has waited for
 		want &^= inode.R | inode.W
 	}
 	if recovery := m.host.Recovery(); recovery.Unread(ino) {
@@ -33,15 +33,16 @@ func (m *Manager) paused(s *session, ino inode.Ino) bool {
 	return m.host.BehindBarrier(ino) || s.Barred(ino)
 }
 
-// Contended reports whether several sessions are changing the names in a directory, and it is not the turn of
+// Contended reports whether several sessions are changing the names in a directory, and it is not the time slice of
 // this one. It then gets neither D nor W there.
 func (m *Manager) Contended(id uint64, dir inode.Ino) bool {
-	return !m.hasTurn(id, dir) && m.contended.Is(dir, m.host.Nanos())
+	return m.dirs.Of(dir).Contended(id, m.host.Nanos())
 }
 
 // ContendedForLookup is Contended for a session's lookup. Many of those in a row end the contention.
 func (m *Manager) ContendedForLookup(id uint64, dir inode.Ino) bool {
-	return !m.hasTurn(id, dir) && m.contended.Looked(dir, id, m.host.Nanos())
+	now := m.host.Nanos()
+	return m.dirs.Looked(dir, id, now).Contended(id, now)
 }
 
 // claimable returns the part of claimed that a session may keep on a new connection. It has been granted that before,

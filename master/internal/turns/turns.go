@@ -9,15 +9,13 @@ package turns
 import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/timeslice"
 	"github.com/varvefs/varve/master/locks"
 )
 
 const (
-	// Gap is the time within which an owner that locks again comes back at once.
-	Gap = 2e6
-	// A turn lasts factor times its first hold, which has the hand-over of the file in it.
-	factor            = 8
-	shortest, longest = 5e6, 100e6
+	turnaround = 1e6 // in which a mount and its program follow an answer with the next request
+	probes     = 4   // of a session's round trip; the shortest counts
 )
 
 // Table stands in front of a table of locks. A session has one turn at a time.
@@ -34,13 +32,19 @@ type session struct {
 	freedAt int64
 	eager   uint64 // the token of its last request that came back at once
 	turn    *turn  // nil: it has none
+
+	probed    int
+	roundTrip int64 // 0: unknown
 }
 
+// lag is the time from an unlock to the next request of an owner that comes back at once.
+func (s *session) lag() int64 { return s.roundTrip + turnaround }
+
 type turn struct {
-	lock         locks.Request
-	began, until int64 // until is 0 before the first unlock
-	unlocked     bool  // and the table of locks does not know
-	unlockedAt   int64
+	lock     locks.Request
+	began    int64
+	slice    timeslice.Slice // begins with the first unlock, since the first hold has the hand-over of the file in it
+	unlocked bool            // and the table of locks does not know
 }
 
 // New makes a Table. wake takes the requests that get their locks when it carries out an unlock.
@@ -49,7 +53,7 @@ func New(l *locks.Table, wake func([]locks.Woken)) *Table {
 }
 
 // Take sees each request before the table of locks does, and reports whether it has succeeded without that. After an
-// unlock that has, Expire must be called when Gap has passed.
+// unlock that has, Expire must be called at once, and again after the time that it returns.
 func (t *Table) Take(r *locks.Request, now int64) bool {
 	s := t.sessions[r.Owner.Session]
 	if s == nil {
@@ -58,7 +62,7 @@ func (t *Table) Take(r *locks.Request, now int64) bool {
 	}
 	if r.Type == locks.Free {
 		s.freed, s.freedAt = r.Ino, now
-	} else if s.freed == r.Ino && now-s.freedAt <= Gap {
+	} else if s.freed == r.Ino && now-s.freedAt <= s.lag()+timeslice.IdleLeast {
 		s.eager = r.Token
 	}
 	if t.inTurn(s, r, now) {
@@ -79,14 +83,15 @@ func (t *Table) inTurn(s *session, r *locks.Request, now int64) bool {
 	}
 	same := r.Ino == u.lock.Ino && r.Flock == u.lock.Flock && r.Owner == u.lock.Owner &&
 		(r.Flock || r.Start == u.lock.Start && r.End == u.lock.End)
-	if u.until == 0 {
-		u.until = now + min(max(factor*(now-u.began), shortest), longest)
+	if u.slice.Limit() == 0 {
+		u.slice = timeslice.Begin(now, now-u.began, s.lag())
 	}
+	u.slice.Use(now)
 	switch {
 	case same && u.unlocked && r.Type == u.lock.Type && t.locks.Holds(r):
 		u.unlocked = false
-	case same && !u.unlocked && r.Type == locks.Free && now < u.until && t.locks.OnlyOthersWait(r):
-		u.unlocked, u.unlockedAt = true, now
+	case same && !u.unlocked && r.Type == locks.Free && now+s.lag() < u.slice.Limit() && t.locks.OnlyOthersWait(r):
+		u.unlocked = true
 	default:
 		t.end(s)
 		return false
@@ -116,10 +121,32 @@ func (t *Table) Granted(r *locks.Request, now int64) {
 	}
 }
 
-// Expire ends the turn of a session that has stayed away since its unlock.
-func (t *Table) Expire(id uint64, now int64) {
-	if s := t.sessions[id]; s != nil && s.turn != nil && s.turn.unlocked && now-s.turn.unlockedAt >= Gap {
+// Expire ends the turn of a session that has stayed away since its unlock. It returns how long the session has left to
+// come back; 0: no unlock is pending.
+func (t *Table) Expire(id uint64, now int64) int64 {
+	s := t.sessions[id]
+	if s == nil || s.turn == nil || !s.turn.unlocked {
+		return 0
+	}
+	left := max(s.turn.slice.End()-now, 0)
+	if left == 0 {
 		t.end(s)
+	}
+	return left
+}
+
+// Probe follows a request that has to wait. Unless it returns nil, the caller measures the session's round trip, and
+// passes it to that function.
+func (t *Table) Probe(id uint64) func(roundTrip int64) {
+	s := t.sessions[id]
+	if s == nil || s.probed == probes {
+		return nil
+	}
+	s.probed++
+	return func(roundTrip int64) {
+		if s.roundTrip == 0 || roundTrip < s.roundTrip {
+			s.roundTrip = roundTrip
+		}
 	}
 }
 

@@ -5,10 +5,14 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/timeslice"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/seeds"
 )
+
+// gap is how long an owner near the master may stay away in the shortest turn.
+const gap = turnaround + timeslice.IdleLeast
 
 // rig is the loop, with one owner in each session and one file.
 type rig struct {
@@ -90,7 +94,7 @@ func TestLoopsTakeTurns(t *testing.T) {
 	for range steps {
 		id := x.holder
 		if id != last {
-			if since := x.now - held[id]; held[id] != 0 && since > 3*(shortest+2*step) {
+			if since := x.now - held[id]; held[id] != 0 && since > 3*(timeslice.Length(step)+2*step) {
 				t.Fatalf("%d has waited for %d ns", id, since)
 			}
 			moves, last = moves+1, id
@@ -105,12 +109,41 @@ func TestLoopsTakeTurns(t *testing.T) {
 	}
 }
 
+func TestTurnsOverADelayedLink(t *testing.T) {
+	for _, roundTrip := range []int64{2e6, 5e6, 10e6} {
+		x := newRig(t)
+		for id := uint64(1); id <= 4; id++ {
+			x.ask(id, locks.Write, true)
+			for _, took := range [probes]int64{100 * roundTrip, roundTrip, 2 * roundTrip, 50 * roundTrip} {
+				x.Probe(id)(took)
+			}
+		}
+		const steps = 1000
+		moves := func(pause int64) (n int) {
+			for last, i := uint64(0), 0; i < steps; i++ {
+				id := x.holder
+				if x.pass(roundTrip); id != last {
+					x.pass(5 * roundTrip) // the file follows the lock
+					n, last = n+1, id
+				}
+				x.ask(id, locks.Free, false)
+				x.pass(roundTrip + pause)
+				x.ask(id, locks.Write, true)
+			}
+			return n
+		}
+		if busy, slow := moves(100e3), moves(2*gap); busy > steps/8 || slow < steps*9/10 || x.Probe(1) != nil {
+			t.Errorf("round trip %d ns: %d hand-overs in %d steps, and %d if the programs pause", roundTrip, busy, steps, slow)
+		}
+	}
+}
+
 func TestOwnerThatTakesItsTimeGetsNoTurn(t *testing.T) {
 	x := newRig(t)
 	x.ask(1, locks.Write, true)
 	for range 10 {
 		id := x.holder
-		x.pass(2 * Gap)
+		x.pass(2 * gap)
 		x.ask(3-id, locks.Write, true)
 		if x.ask(id, locks.Free, false); x.holder != 3-id {
 			t.Fatal("the waiter does not get the lock with the unlock")
@@ -120,7 +153,7 @@ func TestOwnerThatTakesItsTimeGetsNoTurn(t *testing.T) {
 
 func TestTurnEnds(t *testing.T) {
 	for name, end := range map[string]func(*rig){
-		"its owner stays away":      func(x *rig) { x.pass(Gap) },
+		"its owner stays away":      func(x *rig) { x.pass(gap) },
 		"its connection ends":       func(x *rig) { x.Leave(1) },
 		"another tries to lock":     func(x *rig) { x.ask(3, locks.Write, false) },
 		"its owner wants another":   func(x *rig) { x.Take(&locks.Request{Ino: 8, Lock: locks.Lock{Owner: locks.Owner{Session: 1}}}, x.now) },
@@ -157,7 +190,7 @@ func randomPrograms(t *testing.T, seed uint64) {
 			t.Fatal("a free lock is refused")
 		}
 		if random.IntN(30) == 0 {
-			x.pass(Gap)
+			x.pass(10 * gap)
 			if _, waiting := x.locks.Len(); x.holder == 0 && waiting > 0 {
 				t.Fatal("a free lock has waiters")
 			}

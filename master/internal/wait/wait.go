@@ -33,7 +33,7 @@ const (
 	RuleApplied                // new rules of credentials have been applied
 	MoveApplied                // a rename between two directories has been applied
 	BarrierLifted              // a change that takes something from confined sessions has ended, or tries again
-	TurnOver                   // the turn of a mount in a directory may be over; the key is the directory
+	SliceOver                  // the time slice of a mount in a directory may be over; the key is the directory
 	Never                      // nothing: only its deadline resumes what waits
 )
 

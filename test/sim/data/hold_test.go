@@ -16,6 +16,35 @@ func TestHoldMakesHandOversRare(t *testing.T) {
 	}
 }
 
+// Slices grow with the hand-over, so that distant mounts also spend most of the time in their calls.
+func TestHoldsOverADelayedLink(t *testing.T) {
+	const mounts, calls, call = 3, 1000, 500 * seed.Us
+	for _, roundTrip := range []seed.Nanos{2 * seed.Ms, 10 * seed.Ms} {
+		for _, appends := range []bool{true, false} { // which take the file, or else one chunk
+			var took seed.Nanos
+			s := playScript(t, mounts, func(w *world, files []*open, start func(int, func())) {
+				w.plan.roundTrip = roundTrip
+				began := w.Now
+				for i, f := range files {
+					start(i, func() {
+						for range calls {
+							if err := f.write(0, appendBytes, appends); err != nil {
+								w.Failf("%s: %v", f.m.host, err)
+							}
+							w.Sleep(call)
+						}
+						took = w.Now - began
+					})
+				}
+			})
+			t.Logf("round trip %v: %v, %d hand-overs of a chunk", time.Duration(roundTrip), time.Duration(took), s.Shared.Yields)
+			if took > mounts*calls*call*5/3 || appends != (s.Shared.Yields == 0) {
+				t.Errorf("appends: %v; the calls alone take %v", appends, time.Duration(mounts*calls*call))
+			}
+		}
+	}
+}
+
 // A hold ends with the use of the file, and otherwise with its time.
 func TestHoldEnds(t *testing.T) {
 	const handOver = 3 * seed.Ms

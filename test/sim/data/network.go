@@ -224,7 +224,7 @@ func (w *world) silence() seed.Nanos { return w.Between(300*seed.Ms, 600*seed.Ms
 // latency is how long a message travels.
 func (w *world) latency() seed.Nanos {
 	if w.Calm || !w.One(w.plan.hiccup) {
-		return w.Between(20*seed.Us, 200*seed.Us)
+		return w.plan.roundTrip/2 + w.Between(20*seed.Us, 200*seed.Us)
 	}
 	return w.Between(1*seed.Ms, []seed.Nanos{5 * seed.Ms, 40 * seed.Ms, 200 * seed.Ms}[w.Rng.IntN(3)])
 }

@@ -64,6 +64,8 @@ type world struct {
 
 // plan is what a seed makes of a run.
 type plan struct {
+	roundTrip seed.Nanos // that every link adds
+
 	length   seed.Nanos // of the time with faults
 	pause    seed.Nanos // between two faults, on average
 	think    seed.Nanos // of a program between two calls

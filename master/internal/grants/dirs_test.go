@@ -16,7 +16,8 @@ type busyDir struct {
 	dir    inode.Ino
 	makers []*maker
 
-	revocations, filters int
+	roundTrip   time.Duration
+	revocations int
 }
 
 type maker struct {
@@ -56,16 +57,16 @@ func (x *busyDir) step(k *maker) {
 	if k.asked.IsZero() {
 		k.asked = now
 	}
-	cost := asyncCost
+	cost := asyncCost + x.roundTrip // for the lookup
 	if m.writes(k.id, x.dir) {
 		k.async++
 	} else if left := x.await(k.id); left > 0 {
 		k.next = now.Add(left)
 		return
-	} else if cost = loggedCost; m.FirstMisses(k.id, x.dir) {
-		x.filters++
+	} else {
+		cost = loggedCost + 4*x.roundTrip
 	}
-	x.marked = !m.hasTurn(k.id, x.dir) // its change overlaps with another
+	x.marked = m.dirs.Of(x.dir).Owner() != k.id // its change overlaps with another
 	m.RevokeName(nil, k.id, x.dir, "name")
 	x.marked = false
 	m.RevokeOthers(nil, k.id, x.dir, rw)
@@ -75,7 +76,7 @@ func (x *busyDir) step(k *maker) {
 	k.asked, k.next = time.Time{}, now.Add(cost+k.pause)
 }
 
-func (x *busyDir) await(id uint64) time.Duration { return time.Duration(x.m.AwaitTurn(id, x.dir)) }
+func (x *busyDir) await(id uint64) time.Duration { return time.Duration(x.m.AwaitSlice(id, x.dir)) }
 
 func (x *busyDir) made() (all, async int) {
 	for _, k := range x.makers {
@@ -84,32 +85,48 @@ func (x *busyDir) made() (all, async int) {
 	return all, async
 }
 
-func TestBusyMountsTakeTurns(t *testing.T) {
+func TestBusyMountsGetSlices(t *testing.T) {
 	for _, mounts := range []int{2, 4, 6} {
 		x := newBusyDir(t, mounts, 0)
 		x.run(5 * time.Second)
 		all, async := x.made()
-		if async < all*9/10 || x.revocations > all/25 || x.filters > x.revocations+1 || x.filters < x.revocations/2 {
-			t.Errorf("%d mounts: %d of %d changes are async, with %d revocations and %d filters",
-				mounts, async, all, x.revocations, x.filters)
+		if async < all*9/10 || x.revocations > all/25 {
+			t.Errorf("%d mounts: %d of %d changes are async, with %d revocations", mounts, async, all, x.revocations)
 		}
 		for _, k := range x.makers {
-			if k.made < all/mounts*9/10 || k.longest > time.Duration(roundTime)+loggedCost {
+			if k.made < all/mounts*9/10 || k.longest > time.Duration(mounts-1)*9*loggedCost {
 				t.Errorf("%d mounts: one has made %d of %d names, and waited for %v", mounts, k.made, all, k.longest)
 			}
 		}
 	}
 }
 
+// Each create of the owner still has a lookup. So slices help two distant mounts, and must not hold up eight.
+func TestSlicesOverADelayedLink(t *testing.T) {
+	for _, roundTrip := range []time.Duration{2 * time.Millisecond, 5 * time.Millisecond, 10 * time.Millisecond} {
+		for mounts, percent := range map[int]int{2: 150, 4: 95, 8: 95} {
+			const span = 20 * time.Second
+			x := newBusyDir(t, mounts, 0)
+			x.roundTrip = roundTrip
+			x.run(span)
+			shared := mounts * int(span/(loggedCost+4*roundTrip))
+			all, _ := x.made()
+			if t.Logf("%v, %d mounts: %d names, side by side %d", roundTrip, mounts, all, shared); all < shared*percent/100 {
+				t.Errorf("want %d%%", percent)
+			}
+		}
+	}
+}
+
 func TestManyMountsWorkSideBySide(t *testing.T) {
-	x := newBusyDir(t, takersMost+1, 0)
+	x := newBusyDir(t, 9, 0)
 	x.run(2 * time.Second)
 	if slices.ContainsFunc(x.makers, func(k *maker) bool { return k.longest > 0 }) {
 		t.Error("a mount has waited")
 	}
 }
 
-func TestTurnsEndWhereTheyAreSlower(t *testing.T) {
+func TestSlicesEndWhereTheyAreSlower(t *testing.T) {
 	const pause, span = 4 * time.Millisecond, time.Minute
 	x := newBusyDir(t, 4, pause)
 	x.run(span)
@@ -118,7 +135,7 @@ func TestTurnsEndWhereTheyAreSlower(t *testing.T) {
 	}
 }
 
-func TestOnlyBusyMountsWaitForTurns(t *testing.T) {
+func TestOnlyBusyMountsWaitForSlices(t *testing.T) {
 	x := newBusyDir(t, 4, 0)
 	for range 100 {
 		if x.run(7 * time.Millisecond); x.await(a) != 0 {
@@ -134,12 +151,12 @@ func TestOnlyBusyMountsWaitForTurns(t *testing.T) {
 			waited += left
 		}
 	}
-	if waited == 0 || waited > time.Duration((1+unusedMost)*turnIdle) {
+	if waited == 0 || waited > 6*loggedCost {
 		t.Errorf("after the last change lookups wait for %v", waited)
 	}
 }
 
-func TestTurnBeginsAfterTheHandOver(t *testing.T) {
+func TestSliceBeginsAfterTheHandOver(t *testing.T) {
 	x := newBusyDir(t, 2, 0)
 	x.run(time.Second + 20*time.Millisecond)
 	last, next := x.makers[0].id, x.makers[1].id
@@ -155,7 +172,7 @@ func TestTurnBeginsAfterTheHandOver(t *testing.T) {
 	}
 }
 
-func TestTurnsCanBeDisabled(t *testing.T) {
+func TestSlicesCanBeDisabled(t *testing.T) {
 	for _, disabled := range []optim.Set{optim.DirSlices, optim.All &^ optim.DirSlices} {
 		x := newBusyDir(t, 2, 0)
 		x.m.Disabled = disabled

@@ -1,0 +1,57 @@
+package contention
+
+import (
+	"testing"
+
+	"github.com/varvefs/varve/inode"
+)
+
+const ms = 1e6
+
+func TestModes(t *testing.T) {
+	var table Table
+	now := int64(ms)
+	want := func(mode Mode, first, second bool) {
+		t.Helper()
+		if r := table.Of(7); r.Mode(now) != mode || r.Contended(1, now) != first || r.Contended(2, now) != second {
+			t.Fatalf("mode %d with owner %d, want mode %d", r.Mode(now), r.Owner(), mode)
+		}
+	}
+	alternate := func(overlaps bool) {
+		for i := range uint64(50) {
+			now += ms
+			table.Changed(7, 1+i%2, overlaps, now)
+		}
+		table.Await(7, 1, Delays{}, now)
+	}
+	table.Changed(7, 1, false, now)
+	want(Exclusive, false, false)
+	alternate(false)
+	want(Shared, true, true)
+	alternate(true)
+	want(Rotating, false, true)
+	table.Changed(7, 1, false, now)
+	now += table.Await(7, 2, Delays{}, now)
+	table.Await(7, 2, Delays{}, now)
+	want(Rotating, true, false)
+	for i := range firstMisses + 1 {
+		if table.FirstMisses(7, 1) || table.FirstMisses(7, 2) != (i < firstMisses) {
+			t.Errorf("miss %d is misjudged", i)
+		}
+	}
+	now += inode.ContendedFor
+	want(Exclusive, false, false)
+	if table.Await(7, 1, Delays{HandOver: true}, now) != 0 {
+		t.Error("a session waits in a quiet directory")
+	}
+}
+
+func TestTableIsBounded(t *testing.T) {
+	var table Table
+	for dir := range inode.Ino(2*maxRecords + 1) {
+		table.Changed(dir, 1, false, int64(dir))
+	}
+	if len(table.dirs) > maxRecords {
+		t.Errorf("%d records", len(table.dirs))
+	}
+}
