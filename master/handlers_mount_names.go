@@ -67,9 +67,10 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 }
 
 // filterNames spares a mount the lookups of the names that it makes in its time slice.
-// A credential may not allow listings.
+// It shows no more than a listing, which a mirror may not have, and which hides names in the trash.
 func (l *loop) filterNames(q *request, dir *inode.Attr) wire.NameFilter {
-	if dir.Size > wire.MaxFiltered || !q.conn.Has(wire.Release5) || q.s.confined() ||
+	hidden := q.s.access().Mirror() || dir.Flags&inode.Trashed != 0
+	if hidden || dir.Size > wire.MaxFiltered || !q.conn.Has(wire.Release5) ||
 		l.conflicts.MarkedByOthers(dir.Ino, q.s.id) || !l.caps.FirstMisses(q.s.id, dir.Ino) {
 		return nil
 	}

@@ -208,6 +208,11 @@ func (mt *mount) serve(_ *link.Conn, r *link.Request) {
 		mt.asked <- r
 		return
 	}
+	if r.Kind == wire.KindPing {
+		r.Fail(status.Unsupported) // as mounts do
+		r.Free()
+		return
+	}
 	var m wire.Recall
 	if err := r.Decode(&m); err != nil {
 		mt.t.Errorf("the master calls a mount: %v", err)

@@ -101,7 +101,7 @@ func TestBusyMountsGetSlices(t *testing.T) {
 	}
 }
 
-// Each create of the owner still has a lookup. So slices help two distant mounts, and must not hold up eight.
+// Where each change of the owner still needs a lookup, slices help two distant mounts, and must not hold up eight.
 func TestSlicesOverADelayedLink(t *testing.T) {
 	for _, roundTrip := range []time.Duration{2 * time.Millisecond, 5 * time.Millisecond, 10 * time.Millisecond} {
 		for mounts, percent := range map[int]int{2: 150, 4: 95, 8: 95} {
