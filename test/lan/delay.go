@@ -4,28 +4,35 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"runtime"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// framesInFlight bounds a delayed cable in one direction.
+// framesInFlight bounds a delayed cable.
 const framesInFlight = 1 << 14
 
 // Delay adds to the round trips between a host and all others, until its next boot. Faults that name the host no longer
-// apply. The frames pass through this process, because not every kernel has netem.
+// apply. The frames pass through this process, because not every kernel has netem. A further call changes the delay.
 func (l *LAN) Delay(h *Host, roundTrip time.Duration) error {
 	port := h.port()
+	if c := l.cables[port]; c != nil {
+		c.delay.Store(int64(roundTrip / 2))
+		return nil
+	}
 	far, near, bridge := port+"f", port+"n", port+"b"
-	var ends [2]*os.File
+	c := new(cable)
 	for i, name := range []string{far, near} {
-		if err := l.bridge.inside(unix.CLONE_NEWNET, func() (err error) { ends[i], err = openTap(name); return err }); err != nil {
+		if err := l.bridge.inside(unix.CLONE_NEWNET, func() (err error) { c.ends[i], err = openTap(name); return err }); err != nil {
 			return fmt.Errorf("make the device %s: %w", name, err)
 		}
-		l.taps = append(l.taps, ends[i])
 	}
-	go carry(ends[0], ends[1], roundTrip/2)
-	go carry(ends[1], ends[0], roundTrip/2)
+	c.delay.Store(int64(roundTrip / 2))
+	l.cables[port] = c
+	go c.carry()
 	return l.bridge.all(
 		"ip link add "+bridge+" up type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
 		"ip link set "+port+" master "+bridge,
@@ -39,7 +46,7 @@ func openTap(name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -54,25 +61,74 @@ func openTap(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// carry copies frames, each after a delay, until from is closed.
-func carry(from, to *os.File, delay time.Duration) {
+// cable joins two tap devices.
+type cable struct {
+	ends   [2]*os.File
+	delay  atomic.Int64 // in each direction, as a time.Duration
+	closed atomic.Bool
+}
+
+// carry copies frames in both directions, each after the delay, until the cable is closed. It waits in the kernel, on
+// a thread with a high priority, because Go's timers are late by up to a millisecond.
+func (c *cable) carry() {
+	defer c.ends[0].Close()
+	defer c.ends[1].Close()
+	runtime.LockOSThread() // never unlocked: the thread ends with this goroutine
+	// Where these two are refused, the delay is only less exact.
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
+	_ = unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), -15)
 	type frame struct {
 		due   time.Time
+		to    int32
 		bytes []byte
 	}
-	cable := make(chan frame, framesInFlight)
-	defer close(cable)
-	go func() {
-		for f := range cable {
-			time.Sleep(time.Until(f.due))
-			_, _ = to.Write(f.bytes) // a network may lose it
+	var queue []frame
+	ends := []unix.PollFd{{Fd: int32(c.ends[0].Fd()), Events: unix.POLLIN}, {Fd: int32(c.ends[1].Fd()), Events: unix.POLLIN}}
+	for buf := make([]byte, 128<<10); !c.closed.Load(); {
+		wait := time.Second
+		if len(queue) > 0 {
+			wait = max(0, time.Until(queue[0].due))
 		}
-	}()
-	for buf := make([]byte, 128<<10); ; {
-		n, err := from.Read(buf)
-		if err != nil {
-			return
+		if _, err := unix.Ppoll(ends, new(unix.NsecToTimespec(int64(wait))), nil); err != nil {
+			continue // a signal
 		}
-		cable <- frame{time.Now().Add(delay), bytes.Clone(buf[:n])}
+		for i, end := range ends {
+			if end.Revents == 0 {
+				continue
+			}
+			if n, err := unix.Read(int(end.Fd), buf); err == nil && len(queue) < framesInFlight {
+				queue = append(queue, frame{time.Now().Add(time.Duration(c.delay.Load())), ends[1-i].Fd, bytes.Clone(buf[:n])})
+			}
+		}
+		for ; len(queue) > 0 && time.Until(queue[0].due) <= 0; queue = queue[1:] {
+			_, _ = unix.Write(int(queue[0].to), queue[0].bytes) // a network may lose it
+		}
 	}
+}
+
+// RoundTrip measures the median time in which another host refuses a connection.
+func (h *Host) RoundTrip(to *Host, tries int) (time.Duration, error) {
+	const closedPort = 9
+	times := make([]time.Duration, tries)
+	err := h.Do(func() error {
+		family, addr := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: to.Addr.As16(), Port: closedPort})
+		if to.Addr.Is4() {
+			family, addr = unix.AF_INET, &unix.SockaddrInet4{Addr: to.Addr.As4(), Port: closedPort}
+		}
+		fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		for i := range times {
+			began := time.Now()
+			if err := unix.Connect(fd, addr); err != unix.ECONNREFUSED {
+				return fmt.Errorf("%s has not refused a connection from %s: %v", to.Name, h.Name, err)
+			}
+			times[i] = time.Since(began)
+		}
+		return nil
+	})
+	slices.Sort(times)
+	return times[tries/2], err
 }

@@ -26,7 +26,7 @@ type LAN struct {
 	bridge *space
 	hosts  []*Host
 	faults []Fault
-	taps   []*os.File // of Delay
+	cables map[string]*cable // of Delay, by port
 }
 
 // ErrNoNamespaces is the error of a machine that does not allow them, as most containers do not.
@@ -65,7 +65,7 @@ func New(network string) (*LAN, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a namespace for the bridge: %w", err)
 	}
-	l := &LAN{net: p, bridge: s}
+	l := &LAN{net: p, bridge: s, cables: map[string]*cable{}}
 	// Without spanning tree and snooping a port forwards at once.
 	err = s.all("ip link set lo up", "ip link add lan0 type bridge stp_state 0 forward_delay 0 mcast_snooping 0", "ip link set lan0 up")
 	if err != nil {
@@ -80,8 +80,8 @@ func (l *LAN) Close() {
 	for _, h := range l.hosts {
 		h.PowerOff()
 	}
-	for _, tap := range l.taps {
-		_ = tap.Close()
+	for _, c := range l.cables {
+		c.closed.Store(true)
 	}
 	l.bridge.end()
 }

@@ -80,15 +80,12 @@ func TestDelay(t *testing.T) {
 	if errA != nil || errB != nil {
 		t.Fatal(errA, errB)
 	}
-	const roundTrip = 100 * time.Millisecond
-	if err := l.Delay(b, roundTrip); err != nil {
-		t.Skip("no tap devices here: ", err)
-	}
-	for range 2 { // the first waits for ARP, too
-		begin := time.Now()
-		out, _ := a.Run("bash", "-c", "</dev/tcp/10.77.1.2/9")
-		if took := time.Since(begin); !strings.Contains(out, "refused") || took < roundTrip || took > latency.Bound(20*roundTrip) {
-			t.Errorf("after %v: %s", took, out)
+	for _, want := range []time.Duration{time.Millisecond, 10 * time.Millisecond} {
+		if err := l.Delay(b, want); err != nil {
+			t.Skip("no tap devices here: ", err)
+		}
+		if got, err := a.RoundTrip(b, 15); err != nil || got < want || got > latency.Bound(want*7/4) {
+			t.Errorf("a delay of %v gives a round trip of %v: %v", want, got, err)
 		}
 	}
 }
