@@ -7,28 +7,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
-)
 
-// system is what differs between Varve and MooseFS.
-type system interface {
-	version() (string, error)
-	master() (*exec.Cmd, error)
-	chunkserver(n int, disks []string) (*exec.Cmd, error)
-	mount(dir string) *exec.Cmd // it ends when the file system is mounted
-	twoCopies(dir string) *exec.Cmd
-	readyDisks() (int, error)
-}
+	"github.com/varvefs/varve/perf/internal/systems"
+)
 
 // cluster is a master, chunkservers and a mount, in the runner's namespaces.
 type cluster struct {
 	job
-	system  system
+	system  systems.System
 	mnt     string
 	disks   []string // directories
 	servers []*exec.Cmd
@@ -36,9 +27,9 @@ type cluster struct {
 
 func newCluster(j job) (*cluster, error) {
 	c := &cluster{job: j, mnt: filepath.Join(j.Dir, "mnt"), servers: make([]*exec.Cmd, j.Options.Servers)}
-	c.system = varve{j.Options.Varve, j.Dir}
+	c.system = systems.Varve{Program: j.Options.Varve, Dir: j.Dir}
 	if j.System == moosefsName {
-		c.system = moosefs{j.Dir}
+		c.system = systems.MooseFS{Dir: j.Dir}
 	}
 	for _, dir := range []string{"mnt", "second", "log", "master"} {
 		if err := os.Mkdir(filepath.Join(j.Dir, dir), 0o755); err != nil {
@@ -60,12 +51,12 @@ func newCluster(j job) (*cluster, error) {
 
 // start returns when the cluster is mounted and all disks serve.
 func (c *cluster) start() error {
-	master, err := c.system.master()
+	master, err := c.system.Master()
 	if err == nil {
 		err = c.launch("master", master)
 	}
 	if err == nil { // a chunkserver of MooseFS that finds no master tries again only seconds later
-		err = c.await("the master answers", func() (bool, error) { _, err := c.system.readyDisks(); return true, err })
+		err = c.await("the master answers", func() (bool, error) { _, err := c.system.ReadyDisks(); return true, err })
 	}
 	for n := 0; n < len(c.servers) && err == nil; n++ {
 		err = c.startServer(n)
@@ -77,10 +68,10 @@ func (c *cluster) start() error {
 		err = c.mount(c.mnt)
 	}
 	if err == nil {
-		_, err = output(c.system.twoCopies(c.mnt))
+		_, err = systems.Output(c.system.TwoCopies(c.mnt))
 	}
-	if v, ok := c.system.(varve); ok && err == nil && c.Options.Class != "" {
-		err = v.setClass(c.mnt, c.Options.Class)
+	if v, ok := c.system.(systems.Varve); ok && err == nil && c.Options.Class != "" {
+		err = v.SetClass(c.mnt, c.Options.Class)
 	}
 	return err
 }
@@ -100,7 +91,7 @@ func (c *cluster) startServer(n int) (err error) {
 	if c.Options.SSD {
 		disks = append(disks, filepath.Join(c.Dir, fmt.Sprintf("ssd%d [ssd]", n+1)))
 	}
-	if c.servers[n], err = c.system.chunkserver(n, disks); err != nil {
+	if c.servers[n], err = c.system.Chunkserver(n, disks); err != nil {
 		return err
 	}
 	return c.launch(fmt.Sprintf("chunkserver%d", n+1), c.servers[n])
@@ -119,7 +110,7 @@ func (c *cluster) endServer(n int, signal syscall.Signal) error {
 
 func (c *cluster) awaitDisks(want int) error {
 	return c.await(fmt.Sprintf("%d disks serve", want), func() (bool, error) {
-		n, err := c.system.readyDisks()
+		n, err := c.system.ReadyDisks()
 		return n == want, err
 	})
 }
@@ -139,7 +130,7 @@ func (c *cluster) await(what string, holds func() (bool, error)) error {
 }
 
 func (c *cluster) mount(dir string) error {
-	cmd := c.system.mount(dir)
+	cmd := c.system.Mount(dir)
 	if err := c.launch("mount", cmd); err != nil {
 		return err
 	}
@@ -178,14 +169,3 @@ func (c *cluster) remountCold() error {
 }
 
 func dropCaches() error { return os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0) }
-
-// output runs a program and returns what it prints. An error has its complaints.
-func output(cmd *exec.Cmd) (string, error) {
-	var complaints strings.Builder
-	cmd.Stderr = &complaints
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", cmd, err, strings.TrimSpace(complaints.String()))
-	}
-	return strings.TrimSpace(string(out)), nil
-}

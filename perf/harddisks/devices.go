@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/perf/internal/systems"
 )
 
 // devices are block devices with an empty XFS each and the timing of hard disks. Once they are made, neither their
@@ -84,7 +85,7 @@ func makeImage(ctx context.Context, path string, size int64) (int, error) {
 		return -1, fmt.Errorf("create %s: %w", path, err)
 	}
 	if err = os.Truncate(path, size); err == nil {
-		_, err = output(exec.CommandContext(ctx, "mkfs.xfs", "-q", "-l", "size=64m", path))
+		_, err = systems.Output(exec.CommandContext(ctx, "mkfs.xfs", "-q", "-l", "size=64m", path))
 	}
 	if err = errors.Join(err, os.Remove(path)); err != nil {
 		return -1, errors.Join(err, unix.Close(fd))

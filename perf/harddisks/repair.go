@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/varvefs/varve/perf/internal/systems"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -18,7 +19,7 @@ func losesServer(row string) bool { return strings.Contains(row, "repair") }
 // awaitChunks waits until Varve's counts of chunks are as wanted.
 func (b *bench) awaitChunks(what string, holds func(*wire.ChunkStatus) bool) error {
 	return b.await(what, func() (bool, error) {
-		s, err := b.system.(varve).status()
+		s, err := b.system.(systems.Varve).Status()
 		return holds(&s.Chunks), err
 	})
 }
@@ -82,7 +83,7 @@ func (b *bench) beginRepair() error {
 }
 
 func (b *bench) endRepair() error {
-	s, err := b.system.(varve).status()
+	s, err := b.system.(systems.Varve).Status()
 	if err == nil && s.Chunks.UnderGoal == 0 {
 		err = errors.New("the repair has ended before the reader")
 	}
@@ -110,10 +111,10 @@ func (b *bench) loseSmallFiles() error {
 	if err := b.remountCold(); err != nil {
 		return err
 	}
-	s, err := b.system.(varve).status()
+	s, err := b.system.(systems.Varve).Status()
 	b.entries = 0
 	for _, server := range s.Servers {
-		if strings.HasSuffix(server.Addr, ":"+strconv.Itoa(firstPort)) {
+		if strings.HasSuffix(server.Addr, ":"+strconv.Itoa(systems.FirstPort)) {
 			b.entries = float64(server.Chunks)
 		}
 	}

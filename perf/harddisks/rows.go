@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/hdd"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/perf/internal/systems"
 )
 
 // Lengths of the file of one stream, and of each of eight, as multiples of --chunks.
@@ -156,7 +157,7 @@ func (b *bench) run() (c column, err error) {
 		return c, err
 	}
 	c.Name = b.System
-	if c.Version, err = b.system.version(); err != nil {
+	if c.Version, err = b.system.Version(); err != nil {
 		return c, err
 	}
 	for _, r := range withNeeds(b.Options.Rows, b.System) {
@@ -221,7 +222,7 @@ func total(each []hdd.Work) (sum hdd.Work) {
 // fio runs a job in the mount, and returns how many reads and writes it did.
 func (b *bench) fio(args string) (float64, error) {
 	common := []string{"--output-format=json", "--directory=" + b.mnt, "--fallocate=none", "--group_reporting"}
-	out, err := output(exec.Command("fio", append(common, strings.Fields(args)...)...))
+	out, err := systems.Output(exec.Command("fio", append(common, strings.Fields(args)...)...))
 	if err != nil {
 		return 0, err
 	}
@@ -274,19 +275,19 @@ func manyStreams(args string) func(*bench) (float64, error) {
 
 // awaitKept waits until the chunks have left the disks that their class has only for writing.
 func (b *bench) awaitKept() error {
-	v, ok := b.system.(varve)
+	v, ok := b.system.(systems.Varve)
 	if !ok || !b.Options.SSD || !strings.Contains(b.Options.Class, "--write") {
 		return nil
 	}
 	return b.await("the file has left the SSDs", func() (bool, error) {
-		out, err := output(v.command("fileinfo", filepath.Join(b.mnt, "one")))
+		out, err := systems.Output(v.Command("fileinfo", filepath.Join(b.mnt, "one")))
 		return !strings.Contains(out, "ssd"), err
 	})
 }
 
 func cat(name string, length int) func(*bench) (float64, error) {
 	return func(b *bench) (float64, error) {
-		_, err := output(exec.Command("sh", "-c", `cat "$0" >/dev/null`, filepath.Join(b.mnt, name)))
+		_, err := systems.Output(exec.Command("sh", "-c", `cat "$0" >/dev/null`, filepath.Join(b.mnt, name)))
 		return float64(b.streamBytes(length)) / 1e6, err
 	}
 }
@@ -305,11 +306,11 @@ func (b *bench) archive() string { return filepath.Join(b.Dir, "sources.tar") }
 
 // packSources makes an archive of two packages of Go's library.
 func (b *bench) packSources() error {
-	root, err := output(exec.Command("go", "env", "GOROOT"))
+	root, err := systems.Output(exec.Command("go", "env", "GOROOT"))
 	if err != nil {
 		return err
 	}
-	list, err := output(exec.Command("tar", "cvf", b.archive(), "-C", root+"/src", "runtime", "net"))
+	list, err := systems.Output(exec.Command("tar", "cvf", b.archive(), "-C", root+"/src", "runtime", "net"))
 	b.entries = float64(1 + strings.Count(list, "\n"))
 	return errors.Join(err, os.Mkdir(b.mnt+"/tree", 0o755))
 }

@@ -18,13 +18,11 @@ import (
 
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/perf/internal/systems"
 )
 
 // runnerVariable is set in the environment of the runner.
 const runnerVariable = "HARDDISKS_RUNNER"
-
-// address is the cluster's, on the loopback device of its network namespace: MooseFS refuses 127.0.0.1.
-const address = "10.77.0.1"
 
 // job is what the runner receives first, on descriptor 3.
 type job struct {
@@ -81,7 +79,8 @@ func measure(ctx context.Context, o options, system string) (c column, err error
 
 // runnerEnvironment is this process's, without settings of Varve that are meant for another cluster.
 func runnerEnvironment() []string {
-	env := []string{runnerVariable + "=1"}
+	// The files behind the loop devices have no path by which a chunkserver could tell their kind.
+	env := []string{runnerVariable + "=1", "VARVE_CHUNKD_DISK_KIND=hdd"}
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "VARVE_") {
 			env = append(env, v)
@@ -147,7 +146,7 @@ func setUpNamespaces() error {
 	if err != nil {
 		return err
 	}
-	own := &netlink.Addr{IPNet: &net.IPNet{IP: net.ParseIP(address), Mask: net.CIDRMask(24, 32)}}
+	own := &netlink.Addr{IPNet: &net.IPNet{IP: net.ParseIP(systems.Address), Mask: net.CIDRMask(24, 32)}}
 	return errors.Join(netlink.LinkSetUp(lo), netlink.AddrAdd(lo, own))
 }
 
