@@ -9,7 +9,8 @@ PATH+=:/usr/sbin:/sbin
 missing=()
 [ $# -gt 0 ] || set -- "${!of[@]}"
 # Only benchmarks ask for these.
-of+=([mkfs.xfs]=xfsprogs [mfsmaster]=moosefs-master [mfschunkserver]=moosefs-chunkserver [mfsmount]=moosefs-client [mfscli]=moosefs-cli)
+of+=([mkfs.xfs]=xfsprogs [mfsmaster]=moosefs-master [mfschunkserver]=moosefs-chunkserver [mfsmount]=moosefs-client [mfscli]=moosefs-cli
+  [/usr/bin/python3]=python3)
 for tool; do
   type -P "$tool" >/dev/null || missing+=("${of[$tool]}")
 done

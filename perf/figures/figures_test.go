@@ -43,6 +43,11 @@ var samples = map[string][]string{
 		{"name": "a", "unit": "MB/s", "value": 300, "machine_cpu": 4, "beside": [{"value": 200, "machine_cpu": 12}]},
 		{"name": "b", "unit": "IOPS", "value": 9990, "machine_cpu": 80, "beside": [{"value": 1000, "machine_cpu": 700}]},
 		{"name": "c", "unit": "IOPS", "value": 98, "machine_cpu": 900, "beside": [{"value": 100, "machine_cpu": 800}]}]}`},
+	"programs": {`[
+		{"rows": [{"name": "a", "value": 30}, {"name": "b", "value": 5}, {"name": "c", "value": 8}, {"name": "round_trip", "value": 1.01}]},
+		{"rows": [{"name": "a", "value": 300}, {"name": "b", "value": 10}, {"name": "c", "value": 4}, {"name": "round_trip", "value": 0.99}]},
+		{"rows": [{"name": "a", "value": 20}, {"name": "b", "value": 5}, {"name": "c", "value": 2}, {"name": "round_trip", "value": 0.05}]},
+		{"rows": [{"name": "a", "value": 36}, {"name": "b", "value": 5}, {"name": "c", "value": 14}, {"name": "round_trip", "value": 2}]}]`},
 	"mounts": {`Varve
 {"rows": [{"name": "a", "unit": "MB/s", "value": 99.9, "max_us": 8000}, {"name": "b", "value": 2}, {"name": "c", "value": 1}]}
 MooseFS

@@ -1,7 +1,7 @@
 // Command figures renews the marked sections of BENCHMARKS.md, and derives the README's tables and the chart from them.
 // "make figures" builds the suites and runs it in the root of the repository.
 //
-//	figures ssd mounts hdd failover     measure these parts; the pages are rewritten after each
+//	figures ssd programs hdd            measure these parts; the pages are rewritten after each
 //	figures --args '--rounds 5' ssd     add options to the suite's command
 //	figures                             measure nothing, and derive the README's tables and the chart again
 //
@@ -42,7 +42,7 @@ func run(names []string, args string) (failed error) {
 	for _, name := range names {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return fmt.Errorf("there is no part %q; there are ssd, mounts, hdd and failover", name)
+			return fmt.Errorf("there is no part %q; there are ssd, programs, mounts, hdd and failover", name)
 		}
 		chosen = append(chosen, parts[i])
 	}

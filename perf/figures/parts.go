@@ -23,6 +23,8 @@ var parts = []part{
 	{name: "ssd", title: "SSD", compares: true, rows: ssdRows, table: ssdTable, commands: []string{
 		"OPTIONS=noshortcircuit perf/moosefs.sh --json --rounds 3 --size 512MiB --duration 1s --files 2000 --part data,names",
 	}},
+	{name: "programs", title: "Programs over 1 ms", compares: true, rows: programsRows, table: programsTable,
+		commands: []string{"bin/programs"}},
 	{name: "mounts", title: "Several mounts", compares: true, rows: mountsRows, table: mountsTable, commands: []string{
 		"OPTIONS=noshortcircuit MOUNTS=4 perf/moosefs.sh --json --rounds 3 --size 128MiB --duration 1s",
 	}},
@@ -53,6 +55,22 @@ var ssdRows = []row{
 	{"rename", "rename files", false},
 	{"unlink", "remove files", false},
 	{"create, 8 threads", "create empty files, 8 threads", false},
+}
+
+var programsRows = []row{
+	{"untar", "unpack a source tree", true},
+	{"find", "find", false},
+	{"grep", "grep -r", true},
+	{"tar_sorted", "tar, sorted by name", false},
+	{"git_status", "git status", true},
+	{"git_status_idle", "git status, after idling", false},
+	{"imports", "Python imports", true},
+	{"imports_idle", "Python imports, after idling", false},
+	{"cp", "cp -a", true},
+	{"chmod", "chmod -R", false},
+	{"untar_over", "unpack over an existing tree", false},
+	{"samples", "write samples of 30 to 300 kB", false},
+	{"epoch", "read samples in random order", true},
 }
 
 var mountsRows = []row{

@@ -86,6 +86,32 @@ func ssdTable(rows []row, outputs []string) ([][]string, error) {
 	})
 }
 
+// programsTable has times, and ends with the round trips as the suite has measured them.
+func programsTable(rows []row, outputs []string) ([][]string, error) {
+	var hosts [4]report // in the order of the columns
+	if err := json.Unmarshal([]byte(outputs[0]), &hosts); err != nil {
+		return nil, err
+	}
+	table := [][]string{{"workload", "unit", "Varve, 1 ms", "MooseFS, 1 ms", "ratio", "Varve, no delay", "Varve, 2 ms", "slowdown"}}
+	link := row{key: "round_trip", label: "*measured round trip*"}
+	for _, r := range append(slices.Clone(rows), link) {
+		var t [len(hosts)]float64
+		for i, h := range hosts {
+			if t[i] = h.row(r.key).Value; t[i] <= 0 {
+				return nil, fmt.Errorf("the row %q was not measured on all hosts", r.key)
+			}
+		}
+		ratio, slowdown := twoDigits(t[1]/t[0]), twoDigits(t[3]/t[2])
+		if r == link {
+			ratio, slowdown = "", ""
+		}
+		table = append(table, []string{
+			r.label, hosts[0].row(r.key).Unit, perf.Figure(t[0]), perf.Figure(t[1]), ratio, perf.Figure(t[2]), perf.Figure(t[3]), slowdown,
+		})
+	}
+	return table, nil
+}
+
 // mountsTable reads two reports, each after a line with the name of its system.
 func mountsTable(rows []row, outputs []string) ([][]string, error) {
 	var varve, moosefs report
