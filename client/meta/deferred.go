@@ -21,7 +21,8 @@ func (q *Queue[C]) Deferred() []C { return q.deferred }
 // Synced notes that a change need not wait for writes any more.
 func (q *Queue[C]) Synced(o *Op) { o.Unsynced = false }
 
-// WasDeferred reports whether later changes may have reached the master first for that reason.
+// WasDeferred reports whether later changes may have reached the master first for that reason, or as a
+// passingRemoval.
 func (o *Op) WasDeferred() bool { return o.deferred }
 
 // defers keeps a change that has left the line, if it must not be sent yet.

@@ -179,7 +179,9 @@ func (q *Queue[C]) next() (c C, ok bool) {
 	}
 	i := 0
 	if q.held {
-		i = q.overtaking()
+		if i = q.passingRemoval(); i == 0 {
+			i = q.overtaking()
+		}
 	}
 	if i >= len(q.line) {
 		return c, false
@@ -240,6 +242,31 @@ func (q *Queue[C]) blocked(o *Op) bool {
 
 func (q *Queue[C]) behindDiscard(o *Op) bool {
 	return o.MovesDir && q.Discarding(o.place-1)
+}
+
+// passedMost is how many creations a removal may pass.
+const passedMost = 256
+
+// passingRemoval finds a removal that only creations of other files precede in the line, or returns 0. A program that
+// replaces one file after the other would else have one removal in flight at a time, since each creation waits for the
+// removal of its name. The new files are empty until their Commits, which removals do not wait for either.
+func (q *Queue[C]) passingRemoval() int {
+	i := slices.IndexFunc(q.line[:min(len(q.line), passedMost)], func(c C) bool {
+		m, makes := c.Base().Req.(*wire.Make)
+		return !makes || m.What != inode.File
+	})
+	if i <= 0 {
+		return 0
+	}
+	o := q.line[i].Base()
+	if m, removes := o.Req.(*wire.Remove); !removes || m.Dir || q.blocked(o) ||
+		slices.ContainsFunc(q.line[:i], func(c C) bool { return slices.Equal(c.Base().Names, o.Names) }) {
+		return 0
+	}
+	for _, c := range q.line[:i] {
+		c.Base().deferred = true
+	}
+	return i
 }
 
 // overtaking finds a free change that may be sent although the first one in line may not: another mount may wait

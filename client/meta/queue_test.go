@@ -153,10 +153,12 @@ func (w *world) makeOrRemoveAt(n Name) {
 	if i == 0 {
 		w.last++
 		w.dirs[w.last] = rapid.Bool().Draw(w.t, "dir")
+		req := &wire.Make{Parent: n.Dir, Name: n.Name, Ino: w.last, What: inode.Dir}
 		if !w.dirs[w.last] {
 			delete(w.dirs, w.last)
+			req.What = inode.File
 		}
-		w.made(&Op{Req: &wire.Make{Parent: n.Dir, Name: n.Name, Ino: w.last}, Names: []Name{n}, Inodes: []inode.Ino{n.Dir, w.last}, Made: w.last})
+		w.made(&Op{Req: req, Names: []Name{n}, Inodes: []inode.Ino{n.Dir, w.last}, Made: w.last})
 		return
 	}
 	if w.dirs[i] && !w.here.empty(i) {
