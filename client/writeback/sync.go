@@ -109,7 +109,7 @@ func (f *File) Light() bool {
 		return false
 	}
 	bytes, _, weak := f.unwritten()
-	return bytes <= lightBytes && !weak
+	return !weak && (bytes <= lightBytes || bytes <= lightNewBytes && f.baseSize == 0)
 }
 
 func (w *Chunk) troubled() bool { return w.unsound() || w.recovery.tries > 0 || w.recovery.denied > 0 }
@@ -120,5 +120,9 @@ func (f *File) Outstanding(size uint64) (bytes uint64, healthy bool) {
 	return max(uint64(unwritten), size-min(size, f.baseSize)), !f.stranded && !slices.ContainsFunc(f.chunks, (*Chunk).troubled)
 }
 
-// lightBytes is what a closed file may have unsent.
-const lightBytes = 64 << 10
+// What a closed file may have unsent, in bytes. A file that is empty for the master stays empty if this host crashes
+// before the Commit, whatever the replicas have accepted. So waiting for them would protect none of its bytes.
+const (
+	lightBytes    = 64 << 10
+	lightNewBytes = 512 << 10
+)
