@@ -15,33 +15,45 @@ import (
 // before. If W does not come, or the question fails, the change is the master's to answer,
 // and so are the next ones: W comes with the answer to one of them as soon as the others are out of the way.
 func (c *Client) claim(ctx context.Context, p *node, name string) {
-	if !p.claimable(name) || !c.early.ready() {
+	c.prefetch.writeDir(p.ino)
+	if name == "" || !c.early.ready() {
 		return
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.claimable() {
+		return
+	}
+	if _, known := p.names().Lookup(name); known {
+		p.dir.refused = !p.askDirW(ctx, false)
+	}
+}
+
+// askDirW asks for W on a directory, and reports whether it has come. ifFree: see wire.Acquire. mu is held, and released
+// meanwhile.
+func (n *node) askDirW(ctx context.Context, ifFree bool) bool {
+	n.mu.Unlock()
 	var reply wire.AttrReply
-	_ = p.ask(ctx, &wire.Acquire{Ino: p.ino, Rights: inode.R | inode.D | inode.W}, &reply, func(k *session.Call, err error) {
+	req := &wire.Acquire{Ino: n.ino, Rights: inode.R | inode.D | inode.W, IfFree: ifFree}
+	_ = n.ask(ctx, req, &reply, func(k *session.Call, err error) {
 		if err != nil {
 			return
 		}
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.grant(k, reply.Rights, inode.W)
-		p.learn(&reply.Attr)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.grant(k, reply.Rights, inode.W)
+		n.learn(&reply.Attr)
 	})
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.dir.refused = !p.can(inode.W)
+	n.mu.Lock()
+	return n.can(inode.W)
 }
 
-// claimable says whether W is what a change of a name lacks to be made early.
-func (n *node) claimable(name string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+// claimable says whether n is a directory that lacks only W for async operations. mu is held.
+func (n *node) claimable() bool {
 	if n.dir == nil || n.can(inode.W) || !n.can(inode.R|inode.D) || !n.known || n.dead || n.orphan {
 		return false
 	}
-	_, known := n.names().Lookup(name)
-	return known && name != "" && !n.caps.Revoking(caps.All) && !n.dir.refused
+	return !n.caps.Revoking(caps.All) && !n.dir.refused
 }
 
 // learnACL asks for the default access list of a directory in which names can be made early, once that is known.

@@ -212,8 +212,10 @@ func (n *node) nextEntry(ctx context.Context, cookie uint64) (e dircache.Entry, 
 
 // fetch asks the master for the entries behind cookie.
 func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
-	if err := d.c.settle(ctx, d.n); err != nil {
-		return err
+	if d.ahead == nil { // a page that only goes into the cache may be older than async operations, which hide it there
+		if err := d.c.settle(ctx, d.n); err != nil {
+			return err
+		}
 	}
 	d.n.mu.Lock()
 	bin := d.n.inTrash()

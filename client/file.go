@@ -68,6 +68,9 @@ func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*Fi
 	}
 	f := n.open(flags)
 	f.unseen = unseen
+	if flags&(syscall.O_ACCMODE|syscall.O_TRUNC) == syscall.O_WRONLY {
+		n.needsW(ctx)
+	}
 	n.mu.Unlock()
 	if flags&syscall.O_TRUNC != 0 {
 		if err := n.truncateTo(ctx, &wire.SetAttr{Ino: ino, Valid: wire.SetSize}, nil); err != nil {

@@ -34,6 +34,9 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	c.claim(ctx, p, name)
 	n := c.table.get(ino)
 	defer n.unpin()
+	n.mu.Lock()
+	n.needsW(ctx)
+	n.mu.Unlock()
 	n.linking.Add(1)
 	defer n.linking.Add(-1)
 	var out Node

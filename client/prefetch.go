@@ -51,7 +51,7 @@ func (p *prefetcher) limit(most *limits.Limits, throttled bool) {
 		}
 	}
 	if !off.Has(optim.PrefetchW) {
-		l.Window[prefetch.Change], l.Window[prefetch.Unlink] = files, files
+		l.Window[prefetch.Change], l.Window[prefetch.Unlink], l.Window[prefetch.Names] = files, files, files
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,6 +80,10 @@ func (p *prefetcher) read(ino inode.Ino, bytes int) {
 
 func (p *prefetcher) write(ino inode.Ino, need prefetch.Need) {
 	p.decide(func(now int64) prefetch.Batch { return p.policy.Write(now, ino, need) })
+}
+
+func (p *prefetcher) writeDir(dir inode.Ino) {
+	p.decide(func(now int64) prefetch.Batch { return p.policy.WriteDir(now, dir) })
 }
 
 func (p *prefetcher) hit(l prefetch.Lookup) {
@@ -238,22 +242,40 @@ func (n *node) learnFirstChunk(k *session.Call, loc wire.ChunkLoc) {
 	}
 }
 
-// fetchW asks for W on a file that no other mount has cached. It goes back when it is not used.
+// needsW tells the prefetcher of a change that could be async under W, and waits for a W that is on its way. mu is held.
+func (n *node) needsW(ctx context.Context) {
+	switch n.attr.Kind {
+	case inode.File:
+		n.c.prefetch.write(n.ino, prefetch.Change)
+		n.awaitAsked(ctx)
+	case inode.Dir:
+		n.c.prefetch.writeDir(n.ino)
+	}
+}
+
+// fetchW asks for W on an inode that no other mount has cached. It goes back when it is not used.
 func (c *Client) fetchW(ctx context.Context, ino inode.Ino) {
 	n := c.table.find(ino)
 	if n == nil {
 		return
 	}
 	defer n.unpin()
-	if !c.early.ready() || c.ReadOnly() {
+	if !c.early.ready() || c.ReadOnly() || ino.ReadOnly() {
 		return
 	}
+	ctx = c.ses.Requiring(ctx, wire.Release6, status.Unsupported)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.removable(false) || n.making || ino.ReadOnly() || n.phase(inode.W) != caps.Absent {
+	if n.claimable() {
+		if n.askDirW(ctx, true) {
+			c.met.prefetchedW.Inc()
+		}
 		return
 	}
-	if got, _ := n.proto.AcquireIfFree(c.ses.Requiring(ctx, wire.Release6, status.Unsupported)); got {
+	if !n.removable(false) || n.making || n.phase(inode.W) != caps.Absent {
+		return
+	}
+	if got, _ := n.proto.AcquireIfFree(ctx); got {
 		c.met.prefetchedW.Inc()
 		n.fetched = true
 		c.early.watch(n)

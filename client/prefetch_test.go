@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -133,6 +134,29 @@ func TestModesOfATreeAreChangedAsync(t *testing.T) {
 	for _, ino := range files {
 		if a := attr(t, other, ino); a.Mode != 0o600 {
 			t.Fatalf("another mount sees the mode %o", a.Mode)
+		}
+	}
+}
+
+func TestNamesOfATreeAreChangedAsync(t *testing.T) {
+	connect, dirs, files := makeTree(t)
+	c := connect()
+	idle := watchPrefetch(c)
+	walk(t, c, c.Root(), idle, func(ino inode.Ino) {
+		i := slices.Index(files, ino)
+		_, err := c.Link(bg, ino, dirs[i*treeDirs/treeFiles], fmt.Sprint("link", i))
+		noError(t, err)
+	})
+	if ended, open := c.early.progress(); ended+open < treeFiles*8/10 {
+		t.Errorf("%d of %d links were async", ended+open, treeFiles)
+	}
+	if got := c.count("prefetched_rights"); got <= treeFiles {
+		t.Errorf("W has come ahead on %d of %d files and directories", got, treeFiles+treeDirs)
+	}
+	other := connect()
+	for _, ino := range files {
+		if a := attr(t, other, ino); a.Nlink != 2 {
+			t.Fatalf("another mount sees %d links", a.Nlink)
 		}
 	}
 }

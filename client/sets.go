@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 
-	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
@@ -53,10 +52,7 @@ func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out 
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.attr.Kind == inode.File {
-		c.prefetch.write(n.ino, prefetch.Change)
-		n.awaitAsked(ctx)
-	}
+	n.needsW(ctx)
 	if set.ClearIDs && n.proto.Enter(ctx, inode.W) == nil { // an older master sets the mode that it is sent
 		n.leave(inode.W)
 		set.Mode = set.ModeAfter(n.attr.Mode)

@@ -87,7 +87,7 @@ func (c *Client) changeXattr(ctx context.Context, ino inode.Ino, name string, re
 	if n.frozen() {
 		return status.ReadOnly
 	}
-	if c.xattrEarly(n, req) {
+	if c.xattrEarly(ctx, n, req) {
 		return nil
 	}
 	if err := n.tell(ctx); err != nil {
@@ -145,7 +145,7 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 
 // xattrEarly carries out a SetXattr or RemoveXattr before the master knows of it. False: it cannot, and
 // nothing has happened. That is also how everything goes that is an error: the master finds the words.
-func (c *Client) xattrEarly(n *node, req wire.Message) bool {
+func (c *Client) xattrEarly(ctx context.Context, n *node, req wire.Message) bool {
 	set, isSet := req.(*wire.SetXattr)
 	if !isSet {
 		set = &wire.SetXattr{Name: req.(*wire.RemoveXattr).Name}
@@ -155,7 +155,7 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.queueable() || !n.xattrs.complete(&n.attr) {
+	if n.needsW(ctx); !n.queueable() || !n.xattrs.complete(&n.attr) {
 		return false
 	}
 	var code status.Code

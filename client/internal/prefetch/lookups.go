@@ -34,14 +34,14 @@ func (p *Policy) Hit(now int64, l Lookup) (b Batch) {
 	}
 	if at := p.index[l.Ino]; at.dir == d && d.ahead > 0 && !at.entry().used.has(Entries) {
 		amount := int64(1)
-		if !d.entered {
+		if !d.entered.has(Entries) {
 			amount += pageCost
 		}
 		d.ahead--
 		p.visit(at, Entries)
 		p.windows[Entries].use(now, amount, true)
 		p.needed(d, Entries)
-		if b = p.after(now, at, true, 1); d.pages.hit(now) {
+		if b = p.after(now, at, Entries, true, 1); d.pages.hit(now) {
 			b.Pages = append(b.Pages, d.pages.next(d.ino))
 		}
 	}
@@ -57,11 +57,15 @@ func (p *Policy) Miss(now int64, l Lookup, size int) (b Batch) {
 		return b
 	}
 	d := p.directory(l.Dir)
-	if p.enter(d); l.Ino != 0 && p.followSeries(d, l.Name, true, &b) || size == 0 {
+	if p.enter(d, Entries); l.Ino != 0 && p.followSeries(d, l.Name, true, &b) || size == 0 {
 		return b
 	}
 	w.use(now, missGain, false)
-	if d.pages.missed(now); d.pages.due() || d.pages.small(size) && w.take(int64(size)+pageCost) {
+	d.pages.missed(now)
+	switch expected := d.needs.has(Entries) || d.pages.misses >= smallAfter && size <= PageSize; {
+	case expected && !d.pages.begun && w.take(int64(size)+pageCost):
+		b.Pages = append(b.Pages, d.pages.all(d.ino, size))
+	case d.pages.due():
 		b.Pages = append(b.Pages, d.pages.next(d.ino))
 	}
 	return b
@@ -95,7 +99,11 @@ func (g *pager) hit(now int64) bool {
 
 func (g *pager) due() bool { return g.misses >= pageAfter && !g.busy && !g.ended }
 
-func (g *pager) small(size int) bool { return g.misses >= smallAfter && !g.begun && size <= PageSize }
+// all begins a listing of so many entries, which the window has paid for.
+func (g *pager) all(dir inode.Ino, size int) Page {
+	g.misses += (size + PageSize - 1) / PageSize * pageAfter
+	return g.next(dir)
+}
 
 func (g *pager) next(dir inode.Ino) Page {
 	page := Page{Dir: dir, Max: PageSize, First: !g.begun}

@@ -21,8 +21,9 @@ type Need uint8
 const (
 	Entries Need = iota // names with their attributes; in entries
 	Bytes               // the data of a small file, or the location of a larger one; in bytes
-	Change              // W on a file, to set its attributes; in files
+	Change              // W on a file, to set its attributes, link it or write to it; in files
 	Unlink              // W on a file with several names, to remove one; in files
+	Names               // W on a directory, to change its names or attributes; in directories
 	needs
 )
 
@@ -34,6 +35,8 @@ const (
 
 	fileCost = 1 << 10 // the bytes that a file counts for beside its data
 	pageCost = 4       // the entries that a request counts for
+
+	namesFrom = 3 // changed directories that show a walk; a single rename changes two
 )
 
 // Limits bound a Policy.
@@ -46,7 +49,7 @@ type Limits struct {
 type Batch struct {
 	Pages []Page      // Policy.Fetched must follow for each
 	Read  []inode.Ino // files whose first chunk to locate, and to read if they are small
-	Write []inode.Ino // files on which to ask for W
+	Write []inode.Ino // files and directories on which to ask for W
 }
 
 // Page is a request for entries of a directory.
@@ -76,8 +79,14 @@ type Policy struct {
 	votes  votes // of the last access, with which the next directory begins
 	unread int64 // bytes of small files in the directories in which programs are reading
 
-	last struct{ dir, ino inode.Ino } // the access from which to go on when a Page has arrived; ino 0: a listing
-	hits int                          // since the last miss
+	last access // from which to go on when a Page has arrived
+	hits int    // since the last miss
+}
+
+// access is the use of an entry, or with ino 0 of the directory itself.
+type access struct {
+	dir, ino inode.Ino
+	need     Need
 }
 
 // New makes a Policy that fetches nothing until Limit is called.
@@ -110,16 +119,17 @@ func (p *Policy) List(now int64, ino inode.Ino) (b Batch) {
 	}
 	if d.listed { // W has gone back since the last pass, while entries and pages are still cached
 		d.renew(Change)
+		d.renew(Names)
 		return b
 	}
-	p.enter(d)
+	p.enter(d, Entries)
 	d.listed = true
 	hit, cost := d.ahead > 0 || d.pages.busy, len(d.entries)+pageCost
 	if d.ahead = 0; p.walkedParent(d).dir != nil {
 		p.windows[Entries].use(now, int64(cost), hit)
 		p.needed(d, Entries)
 	}
-	return p.after(now, place{d, -1}, hit, cost)
+	return p.after(now, place{d, -1}, Entries, hit, cost)
 }
 
 // Read notes that a program has read n bytes of a file.
@@ -153,6 +163,27 @@ func (p *Policy) Write(now int64, ino inode.Ino, need Need) Batch {
 	return p.use(now, at, need, 1)
 }
 
+// WriteDir notes that a program changes a directory. As with List, that earns credit only within a walk.
+func (p *Policy) WriteDir(now int64, ino inode.Ino) Batch {
+	at, ok := p.index[ino]
+	if !ok || at.entry().used.has(Names) || !at.dir.walked() {
+		return Batch{}
+	}
+	e := at.entry()
+	e.used.add(Names)
+	at.dir.used[Names]++
+	p.windows[Names].use(now, 1, e.fetched.has(Names))
+	if d := p.dirs[ino]; d != nil {
+		at = place{d, -1}
+	}
+	p.enter(at.dir, Names)
+	if p.windows[Names].size < namesFrom {
+		return Batch{}
+	}
+	p.needed(at.dir, Names)
+	return p.after(now, at, Names, e.fetched.has(Names), 1)
+}
+
 // use notes the first use of a file. A miss earns nothing while the program only picks a few files out.
 func (p *Policy) use(now int64, at place, need Need, amount int64) Batch {
 	e := at.entry()
@@ -163,13 +194,13 @@ func (p *Policy) use(now int64, at place, need Need, amount int64) Batch {
 	e.earns.add(need)
 	p.windows[need].use(now, amount, hit)
 	p.needed(at.dir, need)
-	return p.after(now, at, hit, 1)
+	return p.after(now, at, need, hit, 1)
 }
 
 // after goes on from an access that counts for so many entries. After a hit it waits for further ones, so that
 // requests travel in batches.
-func (p *Policy) after(now int64, at place, hit bool, count int) (b Batch) {
-	if p.last.dir, p.last.ino = at.dir.ino, 0; at.index >= 0 {
+func (p *Policy) after(now int64, at place, need Need, hit bool, count int) (b Batch) {
+	if p.last = (access{dir: at.dir.ino, need: need}); at.index >= 0 {
 		p.last.ino = at.entry().ino
 	}
 	if !hit {
@@ -194,7 +225,9 @@ func (p *Policy) Fetched(now int64, page Page, entries []wire.DirEntry, more boo
 	if page.After != "" {
 		d.series.fetched(entries, more)
 	} else if d.pages.fetched(now, more); d.pages.due() {
-		b.Pages = append(b.Pages, d.pages.next(d.ino))
+		next := d.pages.next(d.ino)
+		next.Below, next.Bare = page.Below, page.Bare
+		b.Pages = append(b.Pages, next)
 	}
 	if p.add(d, entries, !more && page.After == ""); !d.listed {
 		d.ahead += len(entries)

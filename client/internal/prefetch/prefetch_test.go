@@ -16,7 +16,7 @@ import (
 
 const fileSize = 20 << 10
 
-var usual = Limits{Hints: 1 << 18, Window: [needs]int64{4096, 128 << 20, 256, 256}}
+var usual = Limits{Hints: 1 << 18, Window: [needs]int64{4096, 128 << 20, 256, 256, 256}}
 
 // mount is a file system, a cache of it and a Policy. A Batch arrives after the program's next step.
 type mount struct {
@@ -80,6 +80,10 @@ func (m *mount) step(b Batch) {
 		}
 		for need, files := range map[Need][]inode.Ino{Bytes: b.Read, Change: b.Write} {
 			for _, ino := range files {
+				need := need
+				if m.tree[ino] != nil {
+					need = Names
+				}
 				m.has[need][ino] = true
 				m.fetched[need]++
 			}
@@ -139,9 +143,12 @@ func (m *mount) use(need Need, ino inode.Ino) {
 	if m.used[need]++; !m.has[need][ino] {
 		m.waits[need]++
 	}
-	if delete(m.has[need], ino); need == Bytes {
+	switch delete(m.has[need], ino); need {
+	case Bytes:
 		m.step(m.Read(m.now, ino, fileSize))
-	} else {
+	case Names:
+		m.step(m.WriteDir(m.now, ino))
+	default:
 		m.step(m.Write(m.now, ino, need))
 	}
 }
@@ -221,6 +228,43 @@ func TestFindFetchesOnlyListings(t *testing.T) {
 	m.walk(program{true, inListing}, m.grow(8, 4, 4), func(inode.Ino) {})
 	if m.waits[Entries] > len(m.tree)/10 || m.fetched[Bytes]+m.fetched[Change] > 0 {
 		t.Errorf("it waits for %d of %d directories, and has fetched %v", m.waits[Entries], len(m.tree), m.fetched)
+	}
+}
+
+// find | xargs
+func TestFilesAreUsedAfterTheWalk(t *testing.T) {
+	for _, need := range []Need{Bytes, Change} {
+		m, files := newMount(1), []inode.Ino{}
+		m.walk(program{true, inListing}, m.grow(8, 4, 4), func(ino inode.Ino) { files = append(files, ino) })
+		for _, ino := range files {
+			m.use(need, ino)
+		}
+		if m.waits[need] > len(files)/50 {
+			t.Errorf("need %d: it waits for %d of %d files", need, m.waits[need], len(files))
+		}
+	}
+}
+
+// chmod -R changes a directory before it lists it, rm -r after that, and chown -R when it leaves it.
+func TestDirectoriesGetWAhead(t *testing.T) {
+	for when := range 3 {
+		m := newMount(1)
+		var walk func(inode.Ino)
+		walk = func(dir inode.Ino) {
+			steps := []func(){func() { m.list(dir) }, func() {
+				for _, e := range m.tree[dir] {
+					if m.step(Batch{}); e.Attr.Kind == inode.Dir {
+						walk(e.Attr.Ino)
+					}
+				}
+			}}
+			for _, step := range slices.Insert(steps, when, func() { m.use(Names, dir) }) {
+				step()
+			}
+		}
+		if walk(m.grow(8, 4, 4)); m.waits[Names] > len(m.tree)/10 || m.fetched[Change] > 0 {
+			t.Errorf("at step %d: it waits %v times in %d directories, and has fetched %v", when, m.waits, len(m.tree), m.fetched)
+		}
 	}
 }
 
@@ -319,6 +363,8 @@ func (m *mount) stray(dirs []inode.Ino) {
 		m.Listed(dir, []wire.DirEntry{{Name: "moved", Attr: moved}}, true)
 	case 2:
 		m.now += int64(m.rng.IntN(3e9))
+	case 3, 4:
+		m.use(Names, dir)
 	default:
 		list := m.tree[dir]
 		if what%2 == 0 {
@@ -346,7 +392,7 @@ func (m *mount) check(t *testing.T, seed uint64) {
 	if size != m.size || size > m.most || len(m.index) > size || unread != m.unread {
 		t.Fatalf("seed %d: %d hints of %d, counted as %d; %d unread bytes, counted as %d", seed, size, m.most, m.size, unread, m.unread)
 	}
-	for _, need := range []Need{Bytes, Change} {
+	for _, need := range []Need{Bytes, Change, Names} {
 		if wasted := len(m.has[need]); wasted > m.used[need] {
 			t.Fatalf("seed %d, need %d: %d files were fetched in vain for %d", seed, need, wasted, m.used[need])
 		}

@@ -4,8 +4,8 @@ import "github.com/varvefs/varve/inode"
 
 const (
 	// horizon is how many entries a scan looks ahead. A file that is read counts one more for each horizonBytes.
-	horizon      = 256
-	horizonBytes = 32 << 10
+	horizon      = 512
+	horizonBytes = 16 << 10
 	// ownFiles is how many entries of the program's directory come before any subdirectory, since many programs take
 	// the files first.
 	ownFiles = 32
@@ -76,10 +76,13 @@ func (s *scan) file(e *entry) {
 
 func (s *scan) subdirectory(e *entry) {
 	switch d := s.p.dirs[e.ino]; {
-	case d != nil && !d.entered && !d.pages.busy:
+	case d != nil && !d.entered.has(s.p.last.need) && !d.pages.busy:
+		if s.take(e, Names) {
+			s.batch.Write = append(s.batch.Write, e.ino)
+		}
 		s.dir(place{d, -1}, true)
 	case d == nil && s.p.size < s.p.most && s.take(e, Entries):
-		page := s.p.directory(e.ino).pages.next(e.ino)
+		page := s.p.directory(e.ino).pages.all(e.ino, int(e.size))
 		page.Below, page.Bare = true, !s.needs.has(Bytes)
 		s.batch.Pages = append(s.batch.Pages, page)
 		fallthrough

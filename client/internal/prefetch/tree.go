@@ -38,9 +38,12 @@ func (e *entry) bytes() int64 {
 // cost is what fetching takes of a need's window; 0: there is nothing to fetch.
 func (e *entry) cost(need Need) int64 {
 	switch {
-	case e.used.has(need) || e.fetched.has(need):
-	case e.kind == inode.Dir && need == Entries && e.size <= PageSize:
+	case e.fetched.has(need):
+	case e.kind == inode.Dir && need == Entries: // a program may look a directory up long before it enters
 		return int64(e.size) + pageCost
+	case e.used.has(need):
+	case e.kind == inode.Dir && need == Names:
+		return 1
 	case e.kind != inode.File:
 	case need == Bytes && e.size > 0:
 		return e.bytes() + fileCost
@@ -61,7 +64,7 @@ type dir struct {
 	ahead   int   // entries that were fetched ahead and not yet used
 	unread  int64 // bytes of small files
 
-	entered bool // a program has used it
+	entered needSet // with which programs have been in it or below it
 	listed  bool
 	needs   needSet // that programs have shown in it, or on their way through the tree
 	votes   votes
@@ -77,12 +80,15 @@ const denseFrom = 16
 
 func (d *dir) dense(need Need) bool { return int(d.used[need]-1)*denseFrom >= len(d.entries)-2 }
 
+// walked reports whether a program works through the directory.
+func (d *dir) walked() bool { return d.listed || d.dense(Entries) }
+
 // renew forgets what was used and fetched for a need.
 func (d *dir) renew(need Need) {
 	if d.used[need] == 0 {
 		return
 	}
-	d.used[need] = 0
+	d.used[need], d.entered = 0, d.entered&^(1<<need)
 	for i := range d.entries {
 		e := &d.entries[i]
 		e.used, e.fetched = e.used&^(1<<need), e.fetched&^(1<<need)
@@ -163,18 +169,20 @@ func (p *Policy) clear(d *dir) {
 	d.entries, d.byName, d.unread, d.ahead, d.used = nil, nameOrder{}, 0, 0, [needs]int32{}
 }
 
-// enter notes a use of a directory. The first one takes over the order and the needs that the program has shown so far.
-func (p *Policy) enter(d *dir) {
+// enter notes a use of a directory. The first one for each need takes over the order and the needs that the program has
+// shown so far: in "find | xargs", one program lists the tree long before another reads it.
+func (p *Policy) enter(d *dir, need Need) {
 	if p.byUse.Newest != d {
 		p.byUse.Unlink(d)
 		p.byUse.Front(d)
 	}
-	if d.entered {
+	if d.entered.has(need) {
 		return
 	}
-	d.entered = true
+	d.entered.add(need)
 	if at, ok := p.index[d.ino]; ok {
 		p.visit(at, Entries)
+		p.enter(at.dir, need)
 	}
 	if d.votes = p.votes; p.walkedParent(d).dir != nil {
 		d.needs |= p.walkedParent(d).dir.needs
@@ -183,7 +191,7 @@ func (p *Policy) enter(d *dir) {
 
 // walkedParent is the place of a directory in its parent, if a program works through that. Else it is the zero value.
 func (p *Policy) walkedParent(d *dir) place {
-	if at, ok := p.index[d.ino]; ok && (at.dir.listed || at.dir.dense(Entries)) {
+	if at, ok := p.index[d.ino]; ok && at.dir.walked() {
 		return at
 	}
 	return place{}
@@ -204,7 +212,7 @@ func (p *Policy) visit(at place, need Need) (near bool) {
 		return false
 	}
 	e.used.add(need)
-	if p.enter(d); d.used[need] > 0 {
+	if p.enter(d, need); d.used[need] > 0 {
 		last := int(d.last[need])
 		d.votes.cast(last < at.index, d.entries[last].name < e.name)
 		p.votes = d.votes
