@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -117,14 +118,20 @@ func (c *Client) Readlink(ctx context.Context, ino inode.Ino) ([]byte, error) {
 	defer n.unpin()
 	n.mu.Lock()
 	n.wasRead()
+	c.prefetch.use(ino, prefetch.Target)
 	if n.target != nil && n.can(inode.R) {
 		target := n.target
 		n.mu.Unlock()
 		return target, nil
 	}
 	n.mu.Unlock()
+	return n.askTarget(ctx)
+}
+
+// askTarget asks the master for the target of a symbolic link, and caches it.
+func (n *node) askTarget(ctx context.Context) ([]byte, error) {
 	var reply wire.BytesReply
-	err := n.ask(ctx, &wire.Readlink{Ino: ino}, &reply, func(k *session.Call, err error) {
+	err := n.ask(ctx, &wire.Readlink{Ino: n.ino}, &reply, func(k *session.Call, err error) {
 		if err != nil {
 			return
 		}

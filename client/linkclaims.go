@@ -26,7 +26,7 @@ func (c *Client) claimLinked(ctx context.Context, p *node, name string) {
 	if !linked {
 		return
 	}
-	c.prefetch.write(n.ino, prefetch.Unlink)
+	c.prefetch.use(n.ino, prefetch.Unlink)
 	p.mu.Lock()
 	useful := lacks && p.changeable()
 	p.mu.Unlock()

@@ -36,6 +36,7 @@ type prefetcher struct {
 
 	mu     sync.Mutex
 	policy *prefetch.Policy
+	xattrs []xattrQuery // that programs have last had to wait for
 }
 
 // limit sets the windows. Under a limit of reads, data is fetched no further ahead than that of a stream.
@@ -44,6 +45,7 @@ func (p *prefetcher) limit(most *limits.Limits, throttled bool) {
 	l, off := prefetch.Limits{Hints: int(min(most.Inodes, hints))}, p.c.cfg.disabled
 	if !off.Has(optim.PrefetchEntries) {
 		l.Window[prefetch.Entries] = min(most.Inodes/listedPart, entries)
+		l.Window[prefetch.Xattrs], l.Window[prefetch.Target] = files, files
 	}
 	if !off.Has(optim.PrefetchBytes) {
 		if l.Window[prefetch.Bytes] = most.Cache / 2; throttled {
@@ -78,8 +80,8 @@ func (p *prefetcher) read(ino inode.Ino, bytes int) {
 	p.decide(func(now int64) prefetch.Batch { return p.policy.Read(now, ino, bytes) })
 }
 
-func (p *prefetcher) write(ino inode.Ino, need prefetch.Need) {
-	p.decide(func(now int64) prefetch.Batch { return p.policy.Write(now, ino, need) })
+func (p *prefetcher) use(ino inode.Ino, need prefetch.Need) {
+	p.decide(func(now int64) prefetch.Batch { return p.policy.Use(now, ino, need) })
 }
 
 func (p *prefetcher) writeDir(dir inode.Ino) {
@@ -116,7 +118,7 @@ func (n *node) listable() bool {
 func (p *prefetcher) decide(event func(now int64) prefetch.Batch) {
 	c := p.c
 	p.mu.Lock()
-	b := event(p.now())
+	b, xattrs := event(p.now()), p.xattrs
 	p.mu.Unlock()
 	for _, page := range b.Pages {
 		p.spawn(func() {
@@ -129,6 +131,12 @@ func (p *prefetcher) decide(event func(now int64) prefetch.Batch) {
 	}
 	for _, ino := range b.Write {
 		p.spawn(func() { c.fetchW(c.ctx, ino) })
+	}
+	for _, ino := range b.Xattrs {
+		p.spawn(func() { c.fetchXattrs(c.ctx, ino, xattrs) })
+	}
+	for _, ino := range b.Targets {
+		p.spawn(func() { c.fetchTarget(c.ctx, ino) })
 	}
 }
 
@@ -246,7 +254,7 @@ func (n *node) learnFirstChunk(k *session.Call, loc wire.ChunkLoc) {
 func (n *node) needsW(ctx context.Context) {
 	switch n.attr.Kind {
 	case inode.File:
-		n.c.prefetch.write(n.ino, prefetch.Change)
+		n.c.prefetch.use(n.ino, prefetch.Change)
 		n.awaitAsked(ctx)
 	case inode.Dir:
 		n.c.prefetch.writeDir(n.ino)

@@ -161,6 +161,40 @@ func TestNamesOfATreeAreChangedAsync(t *testing.T) {
 	}
 }
 
+func TestXattrsAndTargetsAreFetchedAhead(t *testing.T) {
+	connect, dirs, files := makeTree(t)
+	maker := connect()
+	for i, ino := range files {
+		noError(t, maker.SetXattr(bg, ino, "user.n", fmt.Append(nil, ino), 0, false))
+		_, err := maker.Make(bg, wire.Make{Parent: dirs[i%treeDirs], Name: fmt.Sprint("l", i), What: inode.Symlink, Target: "t"})
+		noError(t, err)
+	}
+	noError(t, maker.Close(bg))
+	c, cached := connect(), 0
+	walk(t, c, c.Root(), watchPrefetch(c), func(ino inode.Ino) {
+		isFile := slices.Contains(files, ino)
+		c.withNode(ino, func(n *node) {
+			if n.target != nil || isFile && n.answers(xattrQuery{list: true}) && n.answers(xattrQuery{name: "user.n"}) {
+				cached++
+			}
+		})
+		if !isFile {
+			if target, err := c.Readlink(bg, ino); string(target) != "t" {
+				t.Fatalf("link %d leads to %q: %v", ino, target, err)
+			}
+			return
+		}
+		names, err := c.ListXattr(bg, ino)
+		noError(t, err)
+		if value, err := c.GetXattr(bg, ino, "user.n"); string(names) != "user.n\x00" || string(value) != fmt.Sprint(ino) {
+			t.Fatalf("file %d has the attribute %q with %q: %v", ino, names, value, err)
+		}
+	})
+	if cached < 2*treeFiles*8/10 {
+		t.Errorf("%d of %d inodes were fetched ahead", cached, 2*treeFiles)
+	}
+}
+
 // A program stops in the middle of a tree. What lies ahead of it keeps its access times, other mounts keep their
 // capabilities there, and their later changes show.
 func TestPrefetchIsNotNoticed(t *testing.T) {

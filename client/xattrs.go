@@ -18,6 +18,7 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()
+	c.prefetch.readXattr(n, xattrQuery{name: name})
 	value, known := n.xattr(name)
 	edits := n.xattrs.edits
 	n.mu.Unlock()
@@ -27,11 +28,16 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 		}
 		return value, nil
 	}
+	return n.askXattr(ctx, name, edits)
+}
+
+// askXattr asks the master for a value, and caches it if xattrCache.edits has stayed the same.
+func (n *node) askXattr(ctx context.Context, name string, edits uint64) ([]byte, error) {
 	if err := n.tell(ctx); err != nil { // it may have been set early
 		return nil, err
 	}
 	var reply wire.BytesReply
-	err := n.ask(ctx, &wire.GetXattr{Ino: ino, Name: name}, &reply, func(k *session.Call, err error) {
+	err := n.ask(ctx, &wire.GetXattr{Ino: n.ino, Name: name}, &reply, func(k *session.Call, err error) {
 		code := status.CodeOf(err)
 		if code != status.OK && code != status.NoAttr {
 			return
@@ -111,18 +117,24 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()
-	if n.known && n.can(inode.R) && n.xattrs.complete(&n.attr) {
+	all := xattrQuery{list: true}
+	if c.prefetch.readXattr(n, all); n.answers(all) {
 		names := n.xattrs.names
 		n.mu.Unlock()
 		return names, nil
 	}
 	edits := n.xattrs.edits
 	n.mu.Unlock()
-	if err := c.settle(ctx, n); err != nil { // some may have been set early
+	return n.askXattrNames(ctx, edits)
+}
+
+// askXattrNames is askXattr for the list of names.
+func (n *node) askXattrNames(ctx context.Context, edits uint64) ([]byte, error) {
+	if err := n.c.settle(ctx, n); err != nil { // some may have been set early
 		return nil, err
 	}
 	var reply wire.BytesReply
-	err := n.ask(ctx, &wire.ListXattr{Ino: ino}, &reply, func(k *session.Call, err error) {
+	err := n.ask(ctx, &wire.ListXattr{Ino: n.ino}, &reply, func(k *session.Call, err error) {
 		if err != nil {
 			return
 		}

@@ -24,6 +24,8 @@ const (
 	Change              // W on a file, to set its attributes, link it or write to it; in files
 	Unlink              // W on a file with several names, to remove one; in files
 	Names               // W on a directory, to change its names or attributes; in directories
+	Xattrs              // extended attributes, such as ACLs; in inodes
+	Target              // of a symbolic link; in links
 	needs
 )
 
@@ -50,6 +52,8 @@ type Batch struct {
 	Pages []Page      // Policy.Fetched must follow for each
 	Read  []inode.Ino // files whose first chunk to locate, and to read if they are small
 	Write []inode.Ino // files and directories on which to ask for W
+
+	Xattrs, Targets []inode.Ino
 }
 
 // Page is a request for entries of a directory.
@@ -154,8 +158,8 @@ func (p *Policy) Read(now int64, ino inode.Ino, n int) Batch {
 	return p.use(now, at, Bytes, fresh+fileCost)
 }
 
-// Write notes that a program has the need Change or Unlink of a file.
-func (p *Policy) Write(now int64, ino inode.Ino, need Need) Batch {
+// Use notes that a program has the need Change, Unlink, Xattrs or Target of an inode.
+func (p *Policy) Use(now int64, ino inode.Ino, need Need) Batch {
 	at, ok := p.index[ino]
 	if !ok || at.entry().used.has(need) {
 		return Batch{}

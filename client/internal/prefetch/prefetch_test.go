@@ -149,7 +149,7 @@ func (m *mount) use(need Need, ino inode.Ino) {
 	case Names:
 		m.step(m.WriteDir(m.now, ino))
 	default:
-		m.step(m.Write(m.now, ino, need))
+		m.step(m.Use(m.now, ino, need))
 	}
 }
 

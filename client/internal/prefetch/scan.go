@@ -53,7 +53,13 @@ func (s *scan) dir(from place, descend bool) {
 	}
 	for i := first; i < end && s.left > 0; i++ {
 		s.left--
-		switch e := d.at(s.order, i%len(d.entries)); {
+		e := d.at(s.order, i%len(d.entries))
+		if s.take(e, Xattrs) {
+			s.batch.Xattrs = append(s.batch.Xattrs, e.ino)
+		}
+		switch {
+		case s.take(e, Target):
+			s.batch.Targets = append(s.batch.Targets, e.ino)
 		case e.kind != inode.Dir:
 			s.file(e)
 		case descend:

@@ -22,6 +22,7 @@ type entry struct {
 	read   uint32 // bytes that programs have read
 	kind   inode.Kind
 	linked bool
+	xattrs bool
 
 	used, fetched needSet
 	earns         needSet // its use counts for the window
@@ -42,7 +43,7 @@ func (e *entry) cost(need Need) int64 {
 	case e.kind == inode.Dir && need == Entries: // a program may look a directory up long before it enters
 		return int64(e.size) + pageCost
 	case e.used.has(need):
-	case e.kind == inode.Dir && need == Names:
+	case e.kind == inode.Dir && need == Names, e.kind == inode.Symlink && need == Target, e.xattrs && need == Xattrs:
 		return 1
 	case e.kind != inode.File:
 	case need == Bytes && e.size > 0:
@@ -128,6 +129,7 @@ func (p *Policy) add(d *dir, entries []wire.DirEntry, end bool) {
 			continue
 		}
 		e := entry{name: entries[i].Name, ino: a.Ino, size: uint32(min(a.Size, math.MaxUint32)), kind: a.Kind, linked: a.Nlink > 1}
+		e.xattrs = a.Flags&inode.HasXattr != 0
 		p.index[a.Ino] = place{d, len(d.entries)}
 		d.entries = append(d.entries, e)
 		p.size++
