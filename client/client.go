@@ -110,6 +110,9 @@ type Client struct {
 	removals sync.RWMutex
 
 	connected atomic.Uint64 // see dircache.Host
+
+	// pagesLost: the kernel has asked for the bytes of the last file whose pages it was allowed to keep.
+	pagesLost atomic.Bool
 }
 
 // Connect opens a session and returns when a master has granted it. Masters

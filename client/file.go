@@ -22,6 +22,7 @@ type File struct {
 	flags    uint32
 	cursor   lossCursor
 	keep     bool
+	drops    bool // see MustDropPages; guarded by n.mu
 	made     bool // by Create
 	received bool // by OpenReceived
 	late     bool // see WasRemoved
@@ -126,7 +127,8 @@ func (n *node) open(flags uint32) *File {
 
 // newFile is open without a record for a successor. mu is held.
 func (n *node) newFile(flags uint32) *File {
-	f := &File{c: n.c, n: n, flags: flags, keep: n.keep, cursor: lossCursor{seq: n.loss.seq}}
+	f := &File{c: n.c, n: n, flags: flags, cursor: lossCursor{seq: n.loss.seq}}
+	f.keep = n.attr.Kind == inode.File && n.keepsPages()
 	f.late = n.unheld()
 	n.epoch.opening(n.opens == 0, n.known && !n.caps.Shared())
 	n.opens++
@@ -134,7 +136,6 @@ func (n *node) newFile(flags uint32) *File {
 	n.files.add(f)
 	n.limbo = false
 	if n.attr.Kind == inode.File {
-		n.keep = n.can(inode.R) && n.attr.Extra&inode.NoDataCache == 0
 		f.memory = &n.file().memory
 	} else {
 		f.memory = &fileMemory{budget: n.c.budget}
@@ -173,7 +174,11 @@ func (f *File) KeepCache() bool { return f.keep }
 func (f *File) ReadUnseen() bool {
 	f.n.mu.Lock()
 	defer f.n.mu.Unlock()
-	return f.keep && !f.used && f.flags&syscall.O_ACCMODE != syscall.O_WRONLY && f.wasRead()
+	if f.opened(); !f.keep || f.flags&syscall.O_ACCMODE == syscall.O_WRONLY {
+		return false
+	}
+	f.c.pagesLost.Store(f.used)
+	return !f.used && f.wasRead()
 }
 
 // Close ends the use of the File. It does not wait for anything; call Flush
@@ -208,6 +213,7 @@ func (f *File) Close() error {
 func (n *node) dropOpen() {
 	if n.opens--; n.opens == 0 {
 		n.proto.EndSplit()
+		n.proto.LastClosed()
 		if n.data != nil {
 			n.data.Closed(n.c.now())
 		}
@@ -291,6 +297,7 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 		*flags.Where = off
 	}
 	f.used = true
+	f.opened()
 	n.epoch.wrote()
 	if flags.More && len(p) > 0 {
 		f.split.begin(n)

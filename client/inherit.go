@@ -86,6 +86,7 @@ func (n *node) inheritFile(key memtable.Key, r *saved.File) *File {
 	defer n.mu.Unlock()
 	n.attr.Ino, n.attr.Kind = n.ino, inode.Kind(r.Kind)
 	f := n.newFile(r.Open)
+	n.pages.clean = n.pages.clean || r.Open != 0 // else it may be the kernel's own open for chattr(1)
 	f.saved, f.late = savedFile{key, r}, r.Flags&saved.Removed != 0
 	f.fence.thread, f.fence.anyOwner, f.fence.lostWrites = r.Thread, r.Flags&saved.Locker != 0, r.Flags&saved.LostWrites != 0
 	if code := status.Code(r.Error); code != status.OK { // the earlier process has not reported it

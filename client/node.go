@@ -17,7 +17,7 @@ type node struct {
 	c       *Client
 	ino     inode.Ino
 	pins    atomic.Int32 // from 0 to 1 only under table.mu
-	granted atomic.Bool  // the mount or its kernel has ever had a capability on it
+	granted atomic.Bool  // the mount or its kernel has had a capability on it since it was last returned
 
 	linking atomic.Int32 // calls of Link for it that are under way
 	epoch   epoch
@@ -49,7 +49,7 @@ type node struct {
 	files openFiles
 	shut  uint64 // data.stamp at the last close(2)
 	paged bool   // for the revocations in work: the kernel may have pages
-	keep  bool   // the kernel's pages are as good as what is read now
+	pages kernelPages
 
 	resizes resizes
 
@@ -66,10 +66,12 @@ type node struct {
 	data *fileData // of a file that was read or written
 }
 
+// newNode makes a node. table.mu is held.
 func newNode(c *Client, ino inode.Ino) *node {
 	n := &node{c: c, ino: ino}
 	n.mu.n, n.use.last = n, c.table.ticks.Load()
 	n.proto.Init(&c.proto, nodeOwner{n}, ino, fileproto.State{Caps: &n.caps, Attr: &n.attr, Known: &n.known, Dead: &n.dead})
+	c.table.versions.restore(n)
 	return n
 }
 

@@ -21,6 +21,12 @@ type notifierBox struct{ n Notifier }
 // SetNotifier replaces Config.Notify.
 func (c *Client) SetNotifier(n Notifier) { c.notify.Store(&notifierBox{n}) }
 
+// batchNotifier is a Notifier that has Data and Attr for many files that are not open.
+type batchNotifier interface {
+	Closed([]inode.Ino)
+	ClosedAttrs([]inode.Ino)
+}
+
 // notifyRecall makes the kernel forget what was recalled. It returns when that
 // is done. The kernel may be waiting for a request that in turn waits for the
 // answer to this recall; a Notifier does not wait for such a request.
@@ -29,8 +35,8 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 	if t == nil {
 		return
 	}
-	all, batches := t.(interface{ Closed([]inode.Ino) })
-	var closed []inode.Ino
+	all, batches := t.(batchNotifier)
+	var closed, kept []inode.Ino
 	for _, w := range work {
 		for _, name := range w.Names {
 			t.Entry(w.Ino, name)
@@ -48,9 +54,11 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 		}
 		switch {
 		case !contents:
+		case batches && idle && len(work) > 1 && w.KeepsPages:
+			kept = append(kept, w.Ino)
 		case batches && idle && len(work) > 1:
 			closed = append(closed, w.Ino)
-		case paged:
+		case paged && !w.KeepsPages:
 			t.Data(w.Ino)
 		default:
 			t.Attr(w.Ino)
@@ -58,6 +66,9 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 	}
 	if len(closed) > 0 {
 		all.Closed(closed)
+	}
+	if len(kept) > 0 {
+		all.ClosedAttrs(kept)
 	}
 }
 
@@ -127,7 +138,7 @@ func (c *Client) tellUnheard(ctx context.Context, err error, inos ...inode.Ino) 
 // would show them for as long as no other mount writes. n.mu is held.
 func (d *fileData) invalidate() {
 	n := d.n.pin()
-	n.keep = false
+	n.pages.valid = false
 	started := n.c.spawn(func() {
 		defer n.unpin()
 		n.c.forgetInKernel(n)

@@ -26,7 +26,7 @@ func (n nodeOwner) Wait(done <-chan struct{}, limit time.Duration) {
 
 func (n nodeOwner) Presence() fileproto.Presence {
 	return fileproto.Presence{
-		Making: n.making, Async: n.early > 0, Setting: n.setting > 0, Dir: n.dir != nil,
+		Making: n.making, Async: n.early > 0, Setting: n.setting > 0, Dir: n.dir != nil, Open: n.opens > 0,
 		Closed: n.opens == 0 || n.c.finishing(), Paced: n.data != nil && n.data.memory.waiting.Load() > 0,
 	}
 }
@@ -124,6 +124,11 @@ func (n nodeOwner) Forget() {
 	n.dropR()
 }
 
+func (n nodeOwner) Outdated() {
+	n.pages.valid = false
+	n.forgetCached()
+}
+
 func (n nodeOwner) Burying() {
 	if n.data != nil {
 		n.reportLeft()
@@ -135,7 +140,6 @@ func (n nodeOwner) Buried() {
 	n.dropNames()
 	if n.data != nil {
 		n.data.bill.forgetPages()
-		n.forgetCached()
 		n.settle()
 	}
 }

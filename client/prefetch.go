@@ -198,7 +198,8 @@ func (n *node) fetchSeries(ctx context.Context, page prefetch.Page) (entries []w
 
 // unopened reports whether the node is a file that is cached under R, and of which the kernel has no pages. mu is held.
 func (n *node) unopened() bool {
-	return n.known && n.attr.Kind == inode.File && n.can(inode.R) && !n.keep && n.opens == 0 && !n.holdsW() && !n.dead
+	return n.known && n.attr.Kind == inode.File && n.can(inode.R) && (!n.pages.valid || n.c.pagesLost.Load()) &&
+		n.opens == 0 && !n.holdsW() && !n.dead
 }
 
 // fetchFiles locates the first chunks of files with one request, and reads the small ones into the cache.

@@ -175,6 +175,7 @@ func (r *Reading) end(ctx context.Context, err error) (int, error) {
 // wasRead notes a read through f, and says whether that moves the access time. n.mu is held.
 func (f *File) wasRead() bool {
 	f.used = true
+	f.opened()
 	return f.flags&syscall.O_NOATIME == 0 && f.n.wasRead()
 }
 
@@ -249,3 +250,6 @@ func (n *node) forgetCached() {
 		n.c.reader.Forget(readFile{n})
 	}
 }
+
+// hasCached reports whether the reader has bytes of a node. mu is held, or nobody else can have the node.
+func (n *node) hasCached() bool { return n.data != nil && n.c.reader.Has(readFile{n}) }

@@ -97,7 +97,6 @@ func (n *node) confirm(r inode.Rights) bool {
 
 // dropR forgets all that only R made good. mu is held.
 func (n *node) dropR() {
-	n.keep = false
 	n.target = nil
 	n.xattrs.clear()
 	if n.dir != nil {
@@ -106,6 +105,6 @@ func (n *node) dropR() {
 	n.read = 0 // if it was set elsewhere the master sees that it was read before
 	if n.data != nil {
 		n.data.layout.Clear()
-		n.forgetCached()
+		n.c.reader.Suspend(readFile{n})
 	}
 }

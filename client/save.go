@@ -56,13 +56,13 @@ func (n *node) save(state *saved.State) {
 	}
 	n.setMark(flags&(saved.Dirty|saved.Failed) != 0)
 	if n.saved.record == nil {
-		if flags == 0 && n.caps.Held() == 0 {
+		if flags == 0 && n.proto.Claim() == 0 {
 			return
 		}
 		n.saved.key, n.saved.record = state.Inodes.Add(saved.Inode{Ino: n.ino})
 	}
 	r := n.saved.record
-	r.Flags, r.Rights, r.Mode = flags, uint8(n.caps.Held()), n.attr.Mode
+	r.Flags, r.Rights, r.Mode = flags, uint8(n.proto.Claim()), n.attr.Mode
 	if n.known || n.dir != nil && !n.dir.names.Empty() {
 		r.Until = state.Session.Lease.Load()
 	}

@@ -59,7 +59,7 @@ func (o sessionOwner) describe(open *wire.SessionOpen, nodes []*node) {
 	var claims reconnect.Claims
 	for _, n := range nodes {
 		n.mu.Lock()
-		h := wire.Held{Ino: n.ino, Rights: n.caps.Held(), Open: n.opens > 0 || n.told}
+		h := wire.Held{Ino: n.ino, Rights: n.proto.Claim(), Open: n.opens > 0 || n.told}
 		if h.Open {
 			n.told = true
 		}
@@ -152,7 +152,7 @@ func (c *Client) forgetAll(t Notifier, pages bool) {
 	}
 	for _, n := range all {
 		n.mu.Lock()
-		known, open := n.caps.Held()&(inode.R|inode.W) != 0, n.opens > 0 && n.data != nil
+		known, open := n.proto.Claim()&(inode.R|inode.W) != 0, n.opens > 0 && n.data != nil
 		n.mu.Unlock()
 		if known {
 			t.Attr(n.ino)

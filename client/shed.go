@@ -20,9 +20,8 @@ import (
 // when its TTL is over, which is within a lease.
 
 const (
-	unusedTicks = 10  // beyond a lease; more than lentSlack
-	pagesTicks  = 600 // for a file of which the kernel may have pages, since they go with R
-	sweepTicks  = 5   // between two looks at all nodes
+	unusedTicks = 10 // beyond a lease; more than lentSlack
+	sweepTicks  = 5  // between two looks at all nodes
 
 	returnBatch = 4096 // inodes of one Release
 )
@@ -32,7 +31,6 @@ type cacheUse struct {
 	last  uint32 // tick in which the mount has last relied on a capability
 	asked uint32 // in which a program has last asked for this very inode
 	times uint8  // in how many it has
-	pages bool   // the kernel may have pages from before an eviction
 }
 
 // evictedNode is what is left of a node that was evicted with a capability.
@@ -51,21 +49,14 @@ func (n *node) askedFor() {
 	}
 }
 
-// unusedFor is for how many ticks the node was not used, and lapsed whether the kernel's TTLs are over. mu is held.
-func (n *node) unusedFor() (ticks uint32, lapsed bool) {
-	ticks = n.c.table.ticks.Load() - n.use.last
-	return ticks, time.Duration(ticks)*time.Second >= n.c.ses.Lease()+unusedTicks*time.Second
-}
-
-// hasPages reports whether the kernel may have pages of the file. Of an inherited node that is not known. mu is held.
-func (n *node) hasPages() bool {
-	return n.use.pages || n.keep && !n.dead && (!n.known || n.attr.Size > 0) || !n.known && n.dir == nil && n.caps.Held() != 0
+// lapsed reports whether the node has not been used for so long that the kernel's TTLs are over. mu is held.
+func (n *node) lapsed() bool {
+	return time.Duration(n.c.table.ticks.Load()-n.use.last)*time.Second >= n.c.ses.Lease()+unusedTicks*time.Second
 }
 
 // idleCache reports whether the node has not been used for long enough to go. mu is held.
 func (n *node) idleCache() bool {
-	ticks, lapsed := n.unusedFor()
-	return lapsed && (ticks >= pagesTicks || !n.hasPages())
+	return n.lapsed() && (n.granted.Load() || !n.hasCached())
 }
 
 // giveBackCached works until the client is closed.
@@ -147,6 +138,7 @@ func (c *Client) giveBackSome(list []evictedNode, want func(*node) bool) {
 				nodes = append(nodes, n)
 			}
 		}
+		c.askVersions(nodes)
 		c.giveBack(nodes, want)
 	}
 }
@@ -161,7 +153,7 @@ func (c *Client) giveBack(nodes []*node, want func(*node) bool) {
 			return fileproto.Stay
 		}
 		gone = append(gone, n)
-		if _, lapsed := n.unusedFor(); lapsed && !n.hasPages() {
+		if n.lapsed() {
 			return fileproto.GoQuietly
 		}
 		return fileproto.GoNotified

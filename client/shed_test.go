@@ -80,15 +80,11 @@ func TestIdleCacheGoesBack(t *testing.T) {
 	pass(c, 1)
 	holds("at first", append(slices.Clone(files), dir)...)
 	pass(c, uint32(lease/time.Second)+unusedTicks)
-	holds("after a lease, while the kernel may have names,", files[0], files[1], dir)
+	holds("after a lease, while the kernel may have names,", files[0], dir)
 	c.withNode(dir, func(n *node) { n.dir.kernel.until = -lentSlack })
 	pass(c, 0)
-	if holds("after a lease", files[0], files[1]); len(kernel.inos) > 0 {
+	if holds("after a lease", files[0]); len(kernel.inos) > 0 {
 		t.Errorf("the kernel was told of %v", kernel.inos)
-	}
-	pass(c, pagesTicks)
-	if holds("much later", files[0]); !kernel.has(files[1]) {
-		t.Error("the kernel keeps pages without R")
 	}
 }
 
@@ -155,7 +151,7 @@ func TestRemovedNodesGo(t *testing.T) {
 	c.withNode(dir.Attr.Ino, func(n *node) { n.dir.kernel.until = -lentSlack })
 	eventually(t, "the nodes go", func() bool {
 		c.withNode(f.Ino(), func(n *node) {
-			if n.hasPages() && n.dead {
+			if n.pages.valid && n.dead {
 				t.Error("a removed file has pages")
 			}
 		})

@@ -20,13 +20,15 @@ type table struct {
 	ticks   atomic.Uint32 // see shed.go
 	names   atomic.Int64  // names cached in all directories
 
-	active activeSet
+	active   activeSet
+	versions pageVersions
 }
 
 func newTable(c *Client, limit int64) *table {
 	t := &table{
 		c: c, nodes: make(map[inode.Ino]*node), active: activeSet{inos: make(map[inode.Ino]struct{})},
-		byUse: lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
+		versions: pageVersions{},
+		byUse:    lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
 	}
 	t.limit.Store(limit)
 	return t
@@ -100,7 +102,6 @@ func (t *table) evict() {
 			t.byUse.Unlink(n)
 			t.byUse.Front(n)
 		} else if t.remove(n); n.caps.Held() != 0 {
-			n.use.pages = n.hasPages()
 			t.evicted = append(t.evicted, evictedNode{n.ino, n.use})
 		}
 		n = next
@@ -121,6 +122,7 @@ func (t *table) remove(n *node) {
 		t.names.Add(-int64(n.dir.names.Len()))
 		t.c.prefetch.forget(n.ino)
 	}
+	t.versions.keep(n, t.limit.Load())
 	n.forgetCached()
 	n.setMark(false)
 	if n.active {
@@ -131,13 +133,15 @@ func (t *table) remove(n *node) {
 	}
 }
 
-// removeEmpty takes out those of some nodes that hold nothing and are not needed.
+// removeEmpty takes out those of some nodes that hold nothing, are not needed, and have no bytes in the reader.
 func (t *table) removeEmpty(nodes []*node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, n := range nodes {
 		if t.nodes[n.ino] == n && !t.needed(n) && n.caps.Held() == 0 && n.caps.Revocations() == 0 {
-			t.remove(n)
+			if n.granted.Store(false); !n.hasCached() {
+				t.remove(n)
+			}
 		}
 	}
 }

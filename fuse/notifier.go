@@ -37,6 +37,9 @@ func (n *Notifier) Data(ino inode.Ino) { n.pass(func() { n.kernel.Data(ino) }) }
 // Closed is Data for many inodes that are not open, and cannot be opened before it returns.
 func (n *Notifier) Closed(inos []inode.Ino) { n.pass(func() { n.kernel.Closed(inos) }) }
 
+// ClosedAttrs is Closed that leaves the pages.
+func (n *Notifier) ClosedAttrs(inos []inode.Ino) { n.pass(func() { n.kernel.ClosedAttrs(inos) }) }
+
 // Uses reports whether programs may refer to an inode that is not open. Unless it is sure, the kernel may only cache it.
 func (n *Notifier) Uses(ino inode.Ino) (uses, sure bool) {
 	n.pass(func() { uses, sure = n.kernel.Uses(ino) })

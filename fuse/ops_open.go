@@ -117,8 +117,11 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 		}
 	}
 	switch {
-	case inTrash:
-	case keep:
+	case inTrash: // the kernel opens another inode, but the file may be restored while it is open
+		if first {
+			f.notify.Data(h.Ino)
+		}
+	case !client.MustDropPages(file) && keep:
 		out.OpenFlags |= gofuse.FOPEN_KEEP_CACHE
 	default:
 		f.inodes.Uncached(h.open)

@@ -36,6 +36,8 @@ type change struct {
 	// touch lists the inodes whose attributes or bytes will change. It is asked
 	// each time the change goes on.
 	touch func() []inode.Ino
+	// keepsBytes reports whether the bytes of one of them stay as they are; nil: those of all may change.
+	keepsBytes func(inode.Ino) bool
 	// op makes the entry's operation when nobody stands in the way any more; nil:
 	// there is nothing to log. It may return wait.ErrWaiting when it has arranged for
 	// step to run again.
@@ -61,6 +63,9 @@ type change struct {
 
 	namesRevoked bool
 }
+
+// outsideTrash is change.keepsBytes for names and attributes. In the trash a removed link can take over chunks.
+func (l *loop) outsideTrash(ino inode.Ino) bool { return !l.st.InTrash(ino) }
 
 // begin sets a change going.
 func (l *loop) begin(c *change) {
@@ -120,7 +125,11 @@ func (l *loop) step(c *change) {
 		}
 	}
 	for _, ino := range c.claim.Marked() {
-		if c.claim.Session != conflict.Sharers {
+		switch {
+		case c.claim.Session == conflict.Sharers:
+		case c.keepsBytes != nil && c.keepsBytes(ino):
+			l.caps.RevokeAttrs(w, sessionID(c.s), ino, l.keepsPages)
+		default:
 			l.caps.RevokeOthers(w, sessionID(c.s), ino, inode.R|inode.W)
 		}
 	}

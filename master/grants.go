@@ -72,6 +72,9 @@ func (g grantee) TooOld(ino inode.Ino) bool {
 	return g.l.checkVersion(g.s, ino) != nil || g.l.quota.Ungrantable(featuresOf(g.s), ino) != 0
 }
 
+// keepsPages reports whether the release of a mount knows D on files.
+func (l *loop) keepsPages(id uint64) bool { return l.sessions[id].conn.Has(wire.Release6) }
+
 // sendRevocations sends what has gathered, when the loop has run out of other work.
 func (l *loop) sendRevocations() {
 	l.caps.Send(func(id uint64, list []*caps.Revocation) bool {
@@ -146,6 +149,7 @@ func (l *loop) revoked(s *session, conn *link.Conn, list []*caps.Revocation, ope
 		return
 	}
 	s.seen = l.now
+	l.caps.KeepPages(s.id, list, open) // also outside a credential's root, where the sweeper revokes it
 	if s.fenced() {
 		open = slices.DeleteFunc(open, func(ino inode.Ino) bool { return !s.access().Reaches(ino) })
 	}

@@ -51,7 +51,7 @@ func (l *loop) attrReply(s *session, ino inode.Ino) *wire.AttrReply {
 // changeAttr makes a change of one inode that is answered by AttrReply.
 func (l *loop) changeAttr(q *request, once wire.Once, ino inode.Ino, op state.Op) *change {
 	c := l.change(q, once)
-	c.touch = func() []inode.Ino { return []inode.Ino{ino} }
+	c.touch, c.keepsBytes = func() []inode.Ino { return []inode.Ino{ino} }, l.outsideTrash
 	c.op = func() (state.Op, error) { return op, l.trash.CheckWritable(c.s.id, ino) }
 	c.done = c.finish(l, func(state.Result) wire.Message { return l.attrReply(c.s, ino) })
 	return c
@@ -68,6 +68,9 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 		Atime: m.Atime, Mtime: m.Mtime, Goal: m.Goal, Trash: m.Trash, Time: m.Time,
 	}
 	c := l.changeAttr(q, m.Once, m.Ino, op)
+	if m.Valid&wire.SetSize != 0 {
+		c.keepsBytes = nil
+	}
 	c.op = func() (state.Op, error) {
 		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err

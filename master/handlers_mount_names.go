@@ -231,6 +231,7 @@ func (l *loop) remove(q *request, m *wire.Remove) {
 	c := l.change(q, m.Once)
 	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
 	target := func() inode.Ino { ino, _ := l.st.Lookup(m.Parent, m.Name); return ino }
+	c.keepsBytes = l.outsideTrash
 	c.touch = func() []inode.Ino { return present(target()) }
 	c.op = func() (state.Op, error) {
 		if c.s.fenced() && c.s.access().Hidden(target()) {
@@ -314,6 +315,10 @@ func (l *loop) lostName(s *session, ino inode.Ino) inode.Rights {
 	a, exists := l.st.Attr(ino)
 	if !exists || a.Flags&inode.Trashed != 0 && len(l.st.Holds(ino)) == 0 {
 		l.goneInode(ino)
+	} else if a.Kind == inode.File { // it may have left the root of a credential whose mount has kept its pages
+		for _, h := range l.caps.Holders(nil, ino, s.id, inode.D) {
+			l.sessions[h.Session].access().DropOutside(ino)
+		}
 	}
 	return l.caps.Holds(ino, s.id)
 }
@@ -330,6 +335,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 	c := l.change(q, m.Once)
 	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}, {Dir: m.NewParent, Name: m.NewName}}
 	replaced := func() inode.Ino { ino, _ := l.st.Lookup(m.NewParent, m.NewName); return ino }
+	c.keepsBytes = l.outsideTrash
 	c.touch = func() []inode.Ino {
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
 		return present(moved, replaced(), l.trash.LinkTarget(moved))
@@ -404,6 +410,7 @@ func (s *session) forQuota() quota.Mount {
 func (l *loop) link(q *request, m *wire.Link) {
 	c := l.change(q, m.Once)
 	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
+	c.keepsBytes = l.outsideTrash
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
 		if err := l.quota.ReserveLink(c, c.s.forQuota(), m); err != nil {

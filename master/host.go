@@ -74,7 +74,7 @@ func (h host) Revoke(w *wait.Group, ino inode.Ino, drop inode.Rights) {
 }
 
 func (h host) Submit(d *pipeline.Change) {
-	c := &change{touch: d.Touch, done: d.Done, fail: d.Fail}
+	c := &change{touch: d.Touch, keepsBytes: d.KeepsBytes, done: d.Done, fail: d.Fail}
 	c.claim.Names = d.Names
 	c.op = func() (state.Op, error) { return d.Op(c) }
 	h.l.begin(c)

@@ -180,7 +180,8 @@ type Recall struct{ Items []RecallItem }
 
 // RecallItem: the mount may keep the rights Keep on Ino. When Names is not
 // empty, only these names in directory Ino have changed and D is kept but for
-// them (a complete listing is void).
+// them (a complete listing is void). Keep D on a file says that its bytes stay as they are: a mount that answers that
+// it has the file open is asked again before they change. That needs the feature Release6.
 type RecallItem struct {
 	Ino   inode.Ino
 	Keep  inode.Rights

@@ -13,7 +13,7 @@ import (
 const unreadFor = 10 * time.Second
 
 // cache holds blocks of files that were read ahead. A block is good as long as
-// capability R is held and nothing in it was written: the owner then drops it.
+// nothing in it may have been written, on any mount: the owner then drops it.
 // No block is made where unwritten data lies, so that none can miss it later.
 //
 // Every block counts until its memory is free, also when nobody wants it any more: one
@@ -336,6 +336,17 @@ func (c *cache) forget(f File) {
 	defer c.mu.Unlock()
 	for _, b := range c.files[f] {
 		c.remove(b)
+	}
+}
+
+// forgetBusy drops the blocks of a file that may still be loading.
+func (c *cache) forgetBusy(f File) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, b := range c.files[f] {
+		if b.users > 0 {
+			c.remove(b)
+		}
 	}
 }
 

@@ -166,6 +166,20 @@ func (r *Reader) Forget(f File) {
 	r.maps.forget(f)
 }
 
+// Suspend is Forget that keeps the bytes which have arrived. Before the owner reads f again, it makes sure that the file
+// is unchanged, or calls Forget.
+func (r *Reader) Suspend(f File) {
+	r.cache.forgetBusy(f)
+	r.maps.forget(f)
+}
+
+// Has reports whether bytes of f are cached.
+func (r *Reader) Has(f File) bool {
+	r.cache.mu.Lock()
+	defer r.cache.mu.Unlock()
+	return r.cache.files[f] != nil
+}
+
 // now is monotonic time in nanoseconds.
 func (r *Reader) now() int64 { return int64(time.Since(r.start)) }
 

@@ -114,8 +114,10 @@ type Cache interface {
 	Recounted()
 	// Revoking follows the begin of a revocation.
 	Revoking(*Revocation)
-	// Forget drops what only R made good.
+	// Forget drops what only R made good, but for bytes that have arrived.
 	Forget()
+	// Outdated drops those. Of a closed file the kernel must drop its pages before a program can reach them again.
+	Outdated()
 	// Burying precedes the end of an inode, while its dirty data is still there. Buried follows it.
 	Burying()
 	Buried()
@@ -136,7 +138,8 @@ type Presence struct {
 	Async   bool // async metadata operations that name it have no answer
 	Setting bool // some of them change its attributes
 	Dir     bool
-	Closed  bool // no program has it open
+	Closed  bool // no program has it open, or the mount is ending
+	Open    bool // a program has it open
 	Paced   bool // a write to it waits for room in the write buffer
 }
 

@@ -33,6 +33,7 @@ type Inode struct {
 	data  *writeback.File // nil: it was neither read nor written
 	alone [1]*Inode       // itself, for the calls that take a list
 
+	cached  cached
 	hold    hold
 	split   *split // nil: there has been no append
 	answers uint32 // counts the revocations that have ended
@@ -112,6 +113,8 @@ func (f *Inode) Bury() {
 	f.owner.Burying()
 	*f.dead, *f.known = true, false
 	f.caps.Drop(caps.All)
+	f.cached.backed = false
+	f.outdate()
 	f.share.end()
 	if f.data != nil {
 		f.data.Discard()

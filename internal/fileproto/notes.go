@@ -53,6 +53,7 @@ func (f *Inode) Moment() int64 {
 // Touch notes that bytes before end have changed under W. The file reaches at least that far.
 func (f *Inode) Touch(end uint64) {
 	a := f.attr
+	f.cached.version = 0
 	f.data.Changed(f.m.Host.Now(), end > a.Size)
 	a.Size, a.Mtime = max(a.Size, end), f.Moment()
 	a.Ctime = max(a.Ctime, a.Mtime)

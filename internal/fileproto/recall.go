@@ -51,7 +51,9 @@ func (m *Mount) revoke(msg *wire.Recall, files []*Inode, answer func(*wire.Recal
 // of others end. alone: there are no others to share a Sync with, so the last writes carry the flag instead.
 func (f *Inode) beginRevocation(item *wire.RecallItem, alone bool) *Revocation {
 	f.EndHold()
+	backed := f.staysBacked(item.Keep)
 	it := revoke.Begin(f, f.caps, item)
+	it.KeepsPages, f.cached.backed = backed, backed || f.cached.backed
 	f.owner.Revoking(it)
 	f.owner.Wake()
 	if d := f.data; d != nil && it.Wrote && it.Gone&inode.W != 0 && !f.over() && !d.Stranded() && !f.caps.Used(inode.W) {
@@ -124,7 +126,7 @@ func (f *Inode) advance(step revoke.Step, it *Revocation) {
 		}
 	}
 	if step == revoke.Forget {
-		f.forget()
+		f.revoked(it)
 	}
 }
 
@@ -145,6 +147,9 @@ func (m *Mount) answer(items []*Revocation, began int64, answer func(*wire.Recal
 			f.hold.handOver = took
 		}
 		f.caps.Surrender(it.Revocation)
+		if it.Gone&inode.R != 0 && !it.KeepsPages {
+			f.cached.backed = false
+		}
 		if f.owner.ReportOpen() {
 			reply.Open = append(reply.Open, f.ino)
 		}
@@ -170,7 +175,11 @@ func (f *Inode) EndRevocation(r caps.Revocation, mark uint64) {
 func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
 	f.EndHold()
 	loss := revoke.Confirm(f.view(), kept)
+	if f.cached.backed && kept&(inode.R|inode.D) == 0 {
+		f.cached.backed, loss.Forget, loss.Invalidate = false, true, true
+	}
 	if loss.Forget {
+		f.cached.version = 0 // a read may have outlasted the capability
 		f.forget()
 	}
 	if loss.Gone != 0 {
@@ -183,5 +192,7 @@ func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
 func (f *Inode) forget() {
 	*f.known = false
 	f.share.end()
-	f.owner.Forget()
+	if f.owner.Forget(); f.cached.version == 0 {
+		f.outdate()
+	}
 }

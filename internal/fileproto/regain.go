@@ -54,6 +54,7 @@ func (f *Inode) regain() {
 		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
 		f.owner.Observe(Regained, nil)
 	default:
+		f.outdate()
 		*f.known, *f.attr = true, reply.Attr
 	}
 }

@@ -12,8 +12,8 @@ type Verdict uint8
 // The verdicts.
 const (
 	Stay       Verdict = iota
-	GoQuietly          // the kernel has nothing of the inode that it would believe
-	GoNotified         // it has to drop that first
+	GoQuietly          // the kernel believes no attributes or names of the inode
+	GoNotified         // it has to drop them first
 )
 
 // Return gives R and D back without being asked, and returns when the master has answered. judge runs under the lock of
@@ -26,7 +26,7 @@ func (m *Mount) Return(files []*Inode, judge func(*Inode) Verdict) {
 		if verdict := f.verdict(judge); verdict != Stay {
 			it := revoke.Begin(f, f.caps, &wire.RecallItem{Ino: f.ino})
 			f.owner.Revoking(it)
-			f.forget()
+			f.revoked(it)
 			if items = append(items, it); verdict == GoNotified {
 				notified = append(notified, it)
 			}

@@ -89,8 +89,12 @@ func (f *Inode) Grant(num uint64, lent, asked inode.Rights) {
 			f.data.LostW()
 		}
 	}
+	if f.attr.Kind == inode.File {
+		lent &^= inode.D // see cached.backed
+	}
 	had := f.caps.Held()
 	taken := f.caps.Grant(num, lent, asked)
+	f.cached.backed = f.cached.backed && taken == 0
 	f.owner.Granted(taken, taken&^had)
 }
 
@@ -116,6 +120,9 @@ func (f *Inode) Learn(a *inode.Attr) {
 // learn is Learn for attributes that count. Under a shared W they may have sizes and times that other writers have only
 // shown, and this mount must not commit.
 func (f *Inode) learn(a *inode.Attr) {
+	if a.Kind == inode.File {
+		f.validate(a)
+	}
 	local, shown, attr := *f.attr, *f.known, f.attr
 	*f.known, *attr = true, *a
 	if d := f.data; d != nil {

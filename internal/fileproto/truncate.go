@@ -111,6 +111,7 @@ func (f *Inode) sendSet(ctx context.Context, set *wire.SetAttr, answered func(Ca
 
 // cutTo drops dirty data behind size and waits until nothing is in flight.
 func (f *Inode) cutTo(ctx context.Context, size uint64) error {
+	f.cached.version = 0
 	f.data.CutTo(size)
 	f.owner.Cutting(size)
 	for !f.data.BeginCut() {

@@ -54,6 +54,8 @@ type Item[N any] struct {
 	Node  N
 	Ino   inode.Ino
 	Names []string // that have changed in the directory
+	// KeepsPages says that the kernel drops only the attributes of a file. The mount decides that by the step Forget.
+	KeepsPages bool
 
 	stamp   uint64 // of what was pushed
 	dirty   bool   // the master may lack something that was done under W

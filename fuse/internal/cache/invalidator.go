@@ -168,7 +168,13 @@ func (n *Invalidator) Data(ino inode.Ino) {
 
 // Closed is Data for many inodes that are not open. The kernel holds none of their pages, so one goroutine sends all
 // notifications: to start one and wait for it costs more than a notification.
-func (n *Invalidator) Closed(inos []inode.Ino) {
+func (n *Invalidator) Closed(inos []inode.Ino) { n.closed(inos, 0, n.Data) }
+
+// ClosedAttrs is the same for Attr.
+func (n *Invalidator) ClosedAttrs(inos []inode.Ino) { n.closed(inos, -1, n.Attr) }
+
+// closed calls sendInode with off for each inode, or one where the kernel may be busy with it.
+func (n *Invalidator) closed(inos []inode.Ino, off int64, one func(inode.Ino)) {
 	if n.ch.Load() == nil {
 		return
 	}
@@ -177,20 +183,20 @@ func (n *Invalidator) Closed(inos []inode.Ino) {
 		if n.Inodes.Get(ino) == nil {
 			idle = append(idle, ino)
 		} else { // a RELEASE or a drop is in work
-			n.Data(ino)
+			one(ino)
 		}
 	}
 	var sent atomic.Int64
 	if notify.NewNotice(func(by *notify.Sender) {
 		for _, ino := range idle {
-			n.sendInode(by, ino, 0, notify.WholeFile)
+			n.sendInode(by, ino, off, notify.WholeFile)
 			sent.Add(1)
 		}
 	}).Await(nearPatience) {
 		return
 	}
 	for _, ino := range idle[sent.Load():] {
-		n.Data(ino)
+		one(ino)
 	}
 }
 

@@ -104,6 +104,8 @@ func (m *Manager) confirmed(s *session, a *inode.Attr, claimed inode.Rights, c *
 		return 0
 	case claimed == 0, c.Late, a.Kind == inode.Dir && claimed&inode.W == 0 && m.host.MayHaveSwitched(a.Ino):
 		return 0
+	case m.keepsPages(s.id, a.Ino): // the mount claims that as R, which a leader of any release understands
+		return inode.D
 	case c.Returning:
 		m.disinherit(a.Ino)
 		claimed = claimed.Beside(m.table.Others(a.Ino, s.id)) // in the grace time the leader has granted nothing

@@ -39,6 +39,7 @@ func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, since Momen
 	got := m.table.Grant(ino, id, m.allowed(s, ino, want))
 	if m.cover(s, ino, got); got&inode.R != 0 {
 		m.openers.remove(s, ino)
+		m.endPages(id, ino)
 	}
 	if got&inode.W != 0 && !wrote {
 		m.tenures[writer{id, ino}] = tenure{since: since}

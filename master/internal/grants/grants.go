@@ -12,6 +12,7 @@
 //   - unlisted.go stands in for what mounts have cached until a new leader has their lists.
 //   - summary.go keeps in the changelog what a mount may hold, for a leader to which it does not come.
 //   - budget.go bounds the capabilities of all sessions together.
+//   - pages.go lets the pages of an open file outlast a change of its attributes.
 //   - openers.go knows where a file is open without R.
 //
 // The master's loop owns the Manager for one term of leadership: there is no lock. Sessions are their numbers; 0 is the

@@ -39,7 +39,10 @@ func (m *Manager) Open(id uint64, ino inode.Ino) bool {
 }
 
 // Closed notes that ino is open in a session no more.
-func (m *Manager) Closed(id uint64, ino inode.Ino) { m.openers.remove(m.sessions[id], ino) }
+func (m *Manager) Closed(id uint64, ino inode.Ino) {
+	m.openers.remove(m.sessions[id], ino)
+	m.endPages(id, ino)
+}
 
 // add notes that ino is open in s.
 func (o openers) add(s *session, ino inode.Ino) {

@@ -17,6 +17,7 @@ const MaxRevoked = 4096
 // answers.
 func (m *Manager) RevokeOthers(w *wait.Group, but uint64, ino inode.Ino, drop inode.Rights) {
 	var few [4]caps.Holder
+	drop = m.withPages(ino, drop)
 	for _, h := range m.Holders(few[:0], ino, but, drop) {
 		m.Revoke(w, h.Session, ino, h.Held&^drop)
 	}

@@ -63,6 +63,8 @@ type Change struct {
 	Names []Name
 	// Touch lists the inodes whose attributes or data will change. It is called before each attempt, and may be nil.
 	Touch func() []inode.Ino
+	// KeepsBytes reports whether the bytes of one of them stay as they are. If it is nil, those of all may change.
+	KeepsBytes func(inode.Ino) bool
 	// Op makes the operation; if that is nil, Done gets an empty result. Op returns wait.ErrWaiting if it has arranged
 	// for Retry or Abort to be called.
 	Op func(Pending) (state.Op, error)

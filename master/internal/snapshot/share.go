@@ -41,10 +41,11 @@ func (m *Manager) Share(req *ShareRequest) {
 		return
 	}
 	m.host.Submit(&pipeline.Change{
-		Touch: func() []inode.Ino { return []inode.Ino{s.from, s.to} },
-		Op:    s.op,
-		Done:  done,
-		Fail:  func(err error) { req.Answer(nil, err) },
+		Touch:      func() []inode.Ino { return []inode.Ino{s.from, s.to} },
+		KeepsBytes: func(ino inode.Ino) bool { return ino != s.to },
+		Op:         s.op,
+		Done:       done,
+		Fail:       func(err error) { req.Answer(nil, err) },
 	})
 }
 
