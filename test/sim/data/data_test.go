@@ -26,6 +26,7 @@ var worlds = []struct {
 	{"sharing", 15, RunWithSharing, 1},
 	{"parallel", 48, RunInParallel, 1},
 	{"warm", 48, RunWarm, 1},
+	{"kept", 48, RunWithKeptCaches, 2},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -54,6 +55,9 @@ func TestSeeds(t *testing.T) {
 			}
 			if s := sum.Warm; kind.name == "warm" && runs >= kind.seeds && min(s.Unlisted, s.Together, s.Returned, 4*s.Presumed) < runs {
 				t.Errorf("%d seeds have met too few caches and lost mounts: %+v", runs, s)
+			}
+			if runs >= kind.seeds {
+				checkKeptStats(t, kind.name, &sum.Kept)
 			}
 			for path, n := range sum.Stripes {
 				if n == 0 && kind.name == "stripes" && runs >= enoughRuns {
@@ -108,6 +112,7 @@ func (s *Stats) add(o *Stats) {
 	for kind, n := range o.Disasters {
 		s.Disasters[kind] += n
 	}
+	s.Kept.add(&o.Kept)
 	s.Disabled |= o.Disabled
 	s.Virtual, s.Sum = s.Virtual+o.Virtual, s.Sum*31+o.Sum
 }

@@ -208,8 +208,10 @@ func isPlain(c safety) bool { return !c.code.Coded() }
 var errStuck = errors.New("the call does not return")
 
 // try has a program on the mount do something, and waits for that at most so long.
-func (s *site) try(limit seed.Nanos, do func(*mount) error) error {
-	m, err, over := s.mount, errStuck, false
+func (s *site) try(limit seed.Nanos, do func(*mount) error) error { return s.tryOn(s.mount, limit, do) }
+
+func (s *site) tryOn(m *mount, limit seed.Nanos, do func(*mount) error) error {
+	err, over := errStuck, false
 	var ended seed.Cond
 	end := func() {
 		over = true

@@ -72,5 +72,8 @@
 // TestSeeds/warm has worlds of the first two kinds in which programs rest with full caches, leaders fail often, and mounts
 // are lost or delayed with them (warm.go).
 //
+// TestSeeds/kept has sites in which a second mount keeps cached bytes without a capability, while files change in ways
+// that their attributes do not show, and masters fail or are set back (kept.go).
+//
 // Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, marks.go).
 package data

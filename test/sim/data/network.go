@@ -35,8 +35,9 @@ type host struct {
 	name  string
 	at    string
 	power bool
-	proc  *process   // nil: none
-	delay seed.Nanos // of all that it sends and gets
+	proc  *process      // nil: none
+	delay seed.Nanos    // of all that it sends and gets
+	lacks wire.Features // it plays an earlier release on the connections that it makes
 }
 
 func (h *host) String() string { return h.name }
@@ -108,7 +109,7 @@ func (p *process) dial(addr string, h link.Handler) (*link.Conn, error) {
 	a.other, b.other = b, a
 	p.join(a)
 	q.join(b)
-	cfg := link.Config{Log: w.Log, Metrics: set, Credential: p.key}
+	cfg := link.Config{Log: w.Log, Metrics: set, Credential: p.key, Omit: p.host.lacks}
 	if q.role == wire.RoleChunkd {
 		cfg.HeadRoom = segment.HeadRoom
 	}

@@ -96,8 +96,10 @@ func (m mountHost) Survey(files []*fileproto.Inode, how writeback.How) {
 
 func (m mountHost) Invalidate(items []*fileproto.Revocation) {
 	for _, it := range items {
-		if contents, _ := it.Stale(); contents {
+		if contents, _ := it.Stale(); contents && !it.KeepsPages {
 			fileOf(it.Node).invalidate()
+		} else if c := &fileOf(it.Node).cache; contents && !c.dormant {
+			m.w.stats.Kept[m.w.after].Open += len(c.pages)
 		}
 	}
 }
@@ -145,7 +147,7 @@ func (f fileOwner) Wake() {
 }
 
 func (f fileOwner) Presence() fileproto.Presence {
-	return fileproto.Presence{Making: f.making, Async: f.early > 0, Dir: f.dir, Closed: f.opens == 0}
+	return fileproto.Presence{Making: f.making, Async: f.early > 0, Dir: f.dir, Closed: f.opens == 0, Open: f.opens > 0}
 }
 
 func (f fileOwner) Observe(e fileproto.Event, err error) {
@@ -191,12 +193,15 @@ func (fileOwner) Composing()                                 {}
 func (fileOwner) Composed(m wire.CommitFile) wire.CommitFile { return m }
 func (fileOwner) Committed()                                 {}
 func (fileOwner) Granted(_, _ inode.Rights)                  {}
-func (fileOwner) Learned(bool)                               {}
 func (fileOwner) Recounted()                                 {}
 func (fileOwner) Revoking(*fileproto.Revocation)             {}
 func (fileOwner) Cutting(uint64)                             {}
 
-func (f fileOwner) Forget()          { f.layout.Clear() }
+func (f fileOwner) Forget() {
+	f.layout.Clear()
+	f.setAside()
+}
+
 func (f fileOwner) Resizing(uint64)  { f.cache.empty() }
 func (f fileOwner) Buried()          { f.cache.empty() } // programs get no further than ESTALE
 func (f fileOwner) ReportOpen() bool { return f.opens > 0 }

@@ -20,6 +20,7 @@ type pageCache struct {
 	sized   bool
 	shared  bool // the size is only how far the file reaches at least, and the kernel asks before it goes by it
 	version int  // rises with each write and invalidation: a read that one of them overtakes leaves nothing
+	dormant bool // the file was closed without R, so no program reaches the pages before the mount has validated them
 	late    int  // invalidations under way for what is stale already
 }
 
@@ -80,6 +81,25 @@ func (f *file) invalidate() {
 	c.empty()
 }
 
+// setAside follows the loss of R, and a close.
+func (f *file) setAside() { f.cache.dormant = f.cache.dormant || f.opens == 0 && !f.known }
+
+// Outdated stands for the next open, in which the kernel drops the pages of a closed file.
+func (f fileOwner) Outdated() {
+	if c := &f.cache; c.dormant {
+		f.m.w.stats.Kept[f.m.w.after].Rejected += len(c.pages)
+		c.empty()
+	}
+}
+
+// Learned lets programs reach the pages that Outdated has left.
+func (f fileOwner) Learned(bool) {
+	if c := &f.cache; c.dormant {
+		f.m.w.stats.Kept[f.m.w.after].Reused += len(c.pages)
+		c.dormant = false
+	}
+}
+
 // invalidateChunk is invalidate for the pages of one chunk.
 func (f *file) invalidateChunk(index uint32) {
 	c := &f.cache
@@ -124,7 +144,7 @@ func (f *file) invalidateLater() {
 func (f *open) store() error {
 	w, c := f.m.w, &f.cache
 	off := f.place() &^ (pageSize - 1)
-	if len(c.pages) > 0 && w.One(2) {
+	if len(c.pages) > 0 && !c.dormant && w.One(2) {
 		off = pick(w, c.pages).off
 	} else if err := f.look(off, pageSize); err != nil {
 		return err
@@ -159,7 +179,7 @@ func (f *file) writePage(g *cachedPage) error {
 
 // coherent reports whether the promise holds for the file's cache now.
 func (f *file) coherent() bool {
-	return f.cache.sized && f.m.alive() && !f.dead && f.cache.late == 0 && !f.data.Stranded() && f.timing == 0
+	return f.cache.sized && !f.cache.dormant && f.m.alive() && !f.dead && f.cache.late == 0 && !f.data.Stranded() && f.timing == 0
 }
 
 // checkCaches compares what each kernel has of a file with the truth.

@@ -65,6 +65,9 @@ func (m *mount) program() {
 			}
 			continue
 		}
+		if w.plan.rests > 0 && m.guest == nil && w.One(6) {
+			_ = m.chmod(ino) // it may fail with its session
+		}
 		what := w.Rng.IntN(100)
 		err := f.work(what)
 		w.checkCaches(ino)
@@ -91,6 +94,8 @@ func (m *mount) openFile(ino inode.Ino) *open {
 func (f *open) close() {
 	f.proto.EndHold()
 	if f.opens--; f.opens == 0 {
+		f.proto.LastClosed()
+		f.setAside()
 		f.data.Closed(f.m.now())
 		if m, req := f.m, (&wire.Release{Rights: []wire.Held{{Ino: f.ino, Rights: inode.S}}}); f.caps.Shared() && !m.Dead() {
 			m.Go(func() { _ = m.do(req, &wire.Empty{}, nil) }) // else it stays until another mount asks

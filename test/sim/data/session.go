@@ -269,7 +269,7 @@ func (m *mount) alive() bool {
 func (m *mount) held() []wire.Held {
 	var claims reconnect.Claims
 	for _, f := range m.sorted() {
-		claims.Add(wire.Held{Ino: f.ino, Rights: f.caps.Held(), Open: f.opens > 0})
+		claims.Add(wire.Held{Ino: f.ino, Rights: f.proto.Claim(), Open: f.opens > 0})
 	}
 	return claims.List()
 }

@@ -67,6 +67,9 @@ func (m *mount) giveBack() {
 			w.stats.Warm.Returned++
 			return fileproto.GoNotified
 		})
+		if w.Sleep(w.Between(0, sessionLease/4)); w.One(2) {
+			_ = m.revalidate(w.files) // else each file asks by itself
+		}
 	}
 }
 

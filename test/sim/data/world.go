@@ -55,6 +55,8 @@ type world struct {
 	sharing  *sharing    // nil: no calls are bounded
 	snapper  *snapper    // nil: it has no read-only snapshots
 
+	after situation // for Stats.Kept
+
 	variation *rand.Rand // see drawDisabled
 
 	pausedUntil seed.Nanos // see workInParallel
@@ -114,6 +116,7 @@ type Stats struct {
 	Snaps, SnapReads                                               int // read-only ones
 	Shared                                                         SharedStats
 	Warm                                                           WarmStats
+	Kept                                                           KeptStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
 	Disabled                                                       optim.Set // by some process
