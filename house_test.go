@@ -250,10 +250,12 @@ var pure = []string{
 
 // impure are the exceptions to TestPure, each with its reason.
 var impure = map[string]string{
-	"master/state/pages.go":  "sync/atomic: a frozen view is released by the goroutine that saved it",
-	"client/meta/intents.go": "sync/atomic: the process may be killed between any two words that it writes",
+	"master/state/pages.go":   "sync/atomic: a frozen view is released by the goroutine that saved it",
+	"master/state/version.go": "sync: the caller may run the parts of a load side by side",
+	"client/meta/intents.go":  "sync/atomic: the process may be killed between any two words that it writes",
 
 	"internal/reconnect/reconnect.go": "sync/atomic: every system call of a mount reads the lease, without a lock",
+	"internal/reconnect/timeline.go":  "sync/atomic: every reply passes it, without a lock",
 	"internal/reconnect/times.go":     "time: only for Duration, which messages have",
 	"internal/fair/bucket.go":         "time: only for Duration",
 	"internal/fair/account.go":        "time: only for Duration",

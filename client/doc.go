@@ -9,7 +9,7 @@
 //	access control    credential.go keys.go exports.go rule.go extra.go throttle.go
 //	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
 //	                  resized.go
-//	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go cached.go shed.go
+//	capabilities      rights.go recall.go glimpse.go notify.go pages.go claim.go linkclaims.go idle.go cached.go shed.go
 //	names             names.go dir.go dircache.go prefetch*.go make.go link.go remove.go rename.go trash.go
 //	                  snapdir.go namelock.go whiteout.go
 //	async operations  early.go await.go unlogged.go numbers.go intentfile.go resume.go

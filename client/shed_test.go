@@ -43,8 +43,8 @@ func TestOldNodeKeepsNoOthers(t *testing.T) {
 	runtime.KeepAlive(kept)
 }
 
-// TestIdleCacheGoesBack: what was listed goes back without a word to the kernel, whose TTLs are over. A file with pages
-// stays for longer, and an open one for ever.
+// TestIdleCacheGoesBack: what was listed goes back without a word to the kernel, whose TTLs are over. So does a closed
+// file. An open one stays.
 func TestIdleCacheGoesBack(t *testing.T) {
 	t.Parallel()
 	const lease = 5 * time.Minute

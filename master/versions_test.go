@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -69,5 +70,21 @@ func TestVersionOfDirectory(t *testing.T) {
 	a.must(&wire.SetAttr{Ino: inode.Root, Valid: wire.SetAtime, Atime: 5, Early: at}, nil)
 	if version() != before {
 		t.Error("the access time has changed the version")
+	}
+}
+
+// A capability stands for the walk up the tree, so D on a file must end with its last name in the root.
+func TestKeptPagesEndAtTheRoot(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest := x.guest(t, wire.CredentialArgs{})
+	for _, leave := range []wire.Message{
+		&wire.Remove{Parent: x.own.dir, Name: "link"},
+		&wire.Rename{Parent: x.own.dir, Name: "link", NewParent: x.secret.dir, NewName: "link"},
+	} {
+		x.keyed.must(&wire.Link{Ino: x.secret.file, Parent: x.own.dir, Name: "link"}, nil)
+		guest.set(func() { guest.open[x.secret.file] = true })
+		eventually(t, "the guest has R", func() bool { return guest.getattr(x.secret.file).Rights == inode.R })
+		x.keyed.must(leave, nil)
+		guest.fails(&wire.GetAttr{Ino: x.secret.file}, status.Stale)
 	}
 }

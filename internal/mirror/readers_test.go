@@ -130,3 +130,18 @@ func TestOpenFilesWhenADirectoryBecomesAMirror(t *testing.T) {
 	r.ok(r.target.Promote(t.Context(), 0))
 	r.sh("echo 2 >>b/d/linked; echo 2 >>b/d/open; touch b/d/x")
 }
+
+// A receiver overwrites a living file whose pages the mounts have kept, and gives it the size and mtime that it had.
+func TestKeptPagesOfAReceivedFile(t *testing.T) {
+	r := newReaders(t)
+	r.close()
+	r.sh("echo 1 >a/f; touch -d @1 a/f")
+	r.send("one", "grep 1 a/f")
+	r.ok(r.target.Promote(t.Context(), 0))
+	r.sh("grep 1 b/f; grep 1 $B/f; ls -i b/f >number; echo 2 1<>a/f; touch -d @1 a/f")
+	r.close()
+	r.send("two", "grep 1 b/f")
+	r.sh("grep 2 b/f")
+	r.ok(r.target.Promote(t.Context(), 0))
+	r.sh("ls -i b/f | cmp - number; grep 2 b/f; grep 2 $B/f")
+}
