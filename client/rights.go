@@ -30,10 +30,11 @@ func (n *node) seen(a *inode.Attr) Node {
 		return Node{Attr: n.attr, AttrTTL: n.c.ttl()}
 	}
 	n.sawSize(a.Size, false)
-	if n.proto.Ahead() {
-		return Node{Attr: n.proto.Shown(a)}
+	shown := *a
+	if shown.Version = 0; n.proto.Ahead() {
+		shown = n.proto.Shown(&shown)
 	}
-	return Node{Attr: *a}
+	return Node{Attr: shown}
 }
 
 // ttl is how long the kernel may rely on what a right backs now.

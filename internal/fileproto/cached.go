@@ -16,7 +16,7 @@ type cached struct {
 	backed  bool          // the file is open, and D backs its pages
 }
 
-// Version is that of the cached bytes.
+// Version is that of the cached bytes, or of the target of a symbolic link.
 func (f *Inode) Version() inode.Version { return f.cached.version }
 
 // Remember gives a new Inode the Version of an earlier one.
@@ -59,5 +59,5 @@ func (f *Inode) staysBacked(keep inode.Rights) bool {
 // revoked is forget for a revocation, and decides about the kernel's pages.
 func (f *Inode) revoked(it *Revocation) {
 	f.forget()
-	it.KeepsPages = it.KeepsPages || f.cached.version != 0 && !f.owner.Presence().Open
+	it.KeepsPages = it.KeepsPages || f.cached.version != 0 && f.attr.Kind != inode.Symlink && !f.owner.Presence().Open
 }

@@ -120,11 +120,12 @@ func (f *Inode) Learn(a *inode.Attr) {
 // learn is Learn for attributes that count. Under a shared W they may have sizes and times that other writers have only
 // shown, and this mount must not commit.
 func (f *Inode) learn(a *inode.Attr) {
-	if a.Kind == inode.File {
+	if a.Kind != inode.Dir {
 		f.validate(a)
 	}
 	local, shown, attr := *f.attr, *f.known, f.attr
 	*f.known, *attr = true, *a
+	attr.Version = 0 // local changes would outdate it
 	if d := f.data; d != nil {
 		if shown && f.caps.Shared() || !d.Learn(a.Size, a.Mtime, shown) {
 			if attr.Size, attr.Mtime = local.Size, local.Mtime; d.Stranded() && !f.caps.Shared() {

@@ -27,6 +27,7 @@ type readers struct {
 	from, to mirror.Dir
 	target   *receive.Target
 	base     *wire.SnapInfo
+	options  receive.Options
 }
 
 func newReaders(t *testing.T) *readers {
@@ -83,7 +84,7 @@ func (s pausedSink) End(records uint64) error {
 func (r *readers) send(name, script string) {
 	snap, err := r.from.CreateSnap(r.Context(), name)
 	r.ok(err)
-	sink := r.target.Receiver(r.Context(), receive.Options{})
+	sink := r.target.Receiver(r.Context(), r.options)
 	defer sink.Close()
 	_, err = send.Send(r.Context(), send.Job{Dir: r.from, Base: r.base, Snap: *snap}, pausedSink{sink, func() { r.sh(script) }})
 	r.ok(err)
@@ -140,6 +141,7 @@ func TestKeptPagesOfAReceivedFile(t *testing.T) {
 	r.ok(r.target.Promote(t.Context(), 0))
 	r.sh("grep 1 b/f; grep 1 $B/f; ls -i b/f >number; echo 2 1<>a/f; touch -d @1 a/f")
 	r.close()
+	r.options.Rollback = true
 	r.send("two", "grep 1 b/f")
 	r.sh("grep 2 b/f")
 	r.ok(r.target.Promote(t.Context(), 0))
