@@ -190,6 +190,17 @@ func (t *Table) Revoking(ino inode.Ino, id uint64) bool {
 	return s != nil && len(s.revoked[ino]) > 0
 }
 
+// RevokingNames tells whether a session is being asked for something on a directory on which it holds D.
+func (t *Table) RevokingNames(id uint64) bool {
+	s := t.sessions[id]
+	for ino := range s.revoked {
+		if t.held(ino, s)&inode.D != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // RevokingAny tells whether a session is being asked for anything.
 func (t *Table) RevokingAny(id uint64) bool {
 	s := t.sessions[id]

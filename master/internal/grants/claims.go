@@ -114,9 +114,6 @@ func (m *Manager) confirmed(s *session, a *inode.Attr, claimed inode.Rights, c *
 	default:
 		claimed &= m.heldOrUnlisted(s, a.Ino)
 	}
-	if m.table.Revoking(a.Ino, s.id) && !c.Successor {
-		claimed &^= inode.D // it was to be told of names
-	}
 	return claimed
 }
 
@@ -134,10 +131,11 @@ func (m *Manager) dropUnsized(id uint64, kept []wire.Held) {
 }
 
 // Resume deals with the revocations that a session had not answered on its old connection. A successor gets them again,
-// and so does a mount that has kept names without claiming them. Otherwise they end, and the requests that waited revoke again if need be.
+// and so does a mount that may have kept names that they concern: it uses those until it hears of them, and a change revokes
+// its names only once. Otherwise they end, and the requests that waited revoke again if need be.
 func (m *Manager) Resume(id uint64, successor bool) {
 	s := m.sessions[id]
-	if successor || s.filters != nil {
+	if successor || s.filters != nil || m.table.RevokingNames(id) {
 		m.table.Repeat(id)
 	} else {
 		m.table.EndAll(id, nil)

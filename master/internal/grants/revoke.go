@@ -175,7 +175,9 @@ func (m *Manager) SeizeRevoked(id uint64) {
 		return
 	}
 	m.table.EndAll(id, func(r *caps.Revocation) {
-		if _, spared := s.spared[r.Ino]; !spared && r.Chunk == nil { // the queue of a chunk goes on by itself
+		if len(r.Names) > 0 { // the mount may come back, and has not heard of them
+			m.Seize(id, r.Ino, r.Keep&^inode.D)
+		} else if _, spared := s.spared[r.Ino]; !spared && r.Chunk == nil { // the queue of a chunk goes on by itself
 			m.Seize(id, r.Ino, r.Keep)
 		}
 	})
