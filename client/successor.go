@@ -181,6 +181,9 @@ func (s *succession) postpones(m *wire.Recall) bool {
 
 // opened is session.Config.Opened.
 func (c *Client) opened(reply *wire.SessionReply) {
+	if reply.Forked {
+		c.early.disown()
+	}
 	s := c.succession.Load()
 	if s == nil || !s.last.Load() {
 		return

@@ -60,7 +60,7 @@ func (q *request) addVersions(l *loop, m wire.Message) {
 }
 
 // takeTimeline reports whether the changelog has forked from the one that the mount has seen. Then none of its versions
-// matches again, and m claims nothing that is merely cached.
+// matches again, and m claims only the files that it writes: under W, too, its names may be of the lost history.
 func (s *session) takeTimeline(l *loop, m *wire.SessionOpen) (forked bool) {
 	if s.forks = m.Timeline.Forks; !l.chunks.Rollback.Forked(m.Timeline.Seen) {
 		return false
@@ -68,7 +68,7 @@ func (s *session) takeTimeline(l *loop, m *wire.SessionOpen) (forked bool) {
 	s.forks++
 	m.Cached = nil
 	for i := range m.Held {
-		if h := &m.Held[i]; h.Rights&inode.W == 0 {
+		if h := &m.Held[i]; h.Rights&inode.W == 0 || l.attr(h.Ino).Kind != inode.File {
 			h.Rights = 0
 		}
 	}

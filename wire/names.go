@@ -52,11 +52,15 @@ func (m *Reserve) Fields(c *codec.Codec) {
 }
 
 // ReserveReply has the numbers.
-type ReserveReply struct{ Inos []inode.Ino }
+type ReserveReply struct {
+	Inos []inode.Ino
+	AsOf // a changelog that has forked before this entry has not reserved them
+}
 
 func (*ReserveReply) Kind() Kind { return KindReserveReply }
 func (m *ReserveReply) Fields(c *codec.Codec) {
 	codec.List(c, &m.Inos, maxItems, 8, func(c *codec.Codec, i *inode.Ino) { codec.Uint(c, i) })
+	m.fields(c)
 }
 
 // Lookup asks for a name. Reply: EntryReply; a name that does not exist is a
