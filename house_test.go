@@ -121,7 +121,7 @@ var rooms = map[string][]string{
 	"internal/series":          {},
 	"internal/reconnect":       {"inode", "status", "wire"},
 	"internal/revoke":          {"inode", "wire", "client/caps", "client/writeback"},
-	"internal/dircache":        {"inode", "wire", "client/caps"},
+	"internal/dircache":        {"inode", "wire", "client/caps", "client/lru"},
 	"internal/fileproto":       {"inode", "status", "wire", "chunk", "client/caller", "client/caps", "client/writeback", "internal/revoke", "internal/timeslice"},
 	"internal/lockset":         {"inode"},
 	"internal/timeslice":       {},

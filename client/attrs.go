@@ -15,7 +15,13 @@ func (c *Client) GetAttr(ctx context.Context, ino inode.Ino) (Node, error) {
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()
-	if n.askedFor(); n.current() {
+	if n.askedFor(); !n.known {
+		n.mu.Unlock()
+		c.revalidate(ctx, ino)
+		n.mu.Lock()
+	}
+	if n.current() {
+		n.firstUse()
 		out := Node{Attr: n.attr, AttrTTL: c.ttl()}
 		n.mu.Unlock()
 		c.met.attrHits.Inc()
@@ -114,6 +120,7 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 
 // Readlink returns the target of a symbolic link.
 func (c *Client) Readlink(ctx context.Context, ino inode.Ino) ([]byte, error) {
+	c.revalidate(ctx, ino)
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()

@@ -35,6 +35,7 @@ type Dir struct {
 
 // OpenDir opens a directory.
 func (c *Client) OpenDir(ctx context.Context, ino inode.Ino) (*Dir, error) {
+	c.revalidate(ctx, ino)
 	n := c.table.get(ino)
 	if err := n.enterToOpen(ctx); err != nil {
 		n.unpin()
@@ -128,7 +129,7 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 
 // entry is the node of an entry as it is now.
 func (d *Dir) entry(e *wire.DirEntry) Node {
-	out, ok := d.c.cachedAttr(e.Attr.Ino)
+	out, ok := d.cachedAttr(e.Attr.Ino)
 	if !ok {
 		out.Attr = e.Attr
 	}
@@ -139,8 +140,8 @@ func (d *Dir) entry(e *wire.DirEntry) Node {
 }
 
 // cachedAttr returns the attributes of an inode if they may be shown without a request.
-func (c *Client) cachedAttr(ino inode.Ino) (Node, bool) {
-	n := c.table.find(ino)
+func (d *Dir) cachedAttr(ino inode.Ino) (Node, bool) {
+	n := d.c.table.find(ino)
 	if n == nil {
 		return Node{}, false
 	}
@@ -150,7 +151,10 @@ func (c *Client) cachedAttr(ino inode.Ino) (Node, bool) {
 	if !n.current() {
 		return Node{}, false
 	}
-	return Node{Attr: n.attr, AttrTTL: c.ttl()}, true
+	if d.ahead == nil {
+		n.firstUse()
+	}
+	return Node{Attr: n.attr, AttrTTL: d.c.ttl()}, true
 }
 
 // fromCache reads from a listing that is kept under D; done: the caller is served. The prefetcher learns of the entries,
@@ -160,7 +164,7 @@ func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry)
 		return false, nil
 	}
 	d.hints = d.hints[:0]
-	step, err := d.n.readCached(ctx, *cookie, func(e dircache.Entry, out Node) bool {
+	step, err := d.readCached(ctx, *cookie, func(e dircache.Entry, out Node) bool {
 		d.n.mu.Lock()
 		out.EntryTTL = d.n.lend(e.Name, e.Ino)
 		listable := d.n.listable()
@@ -181,13 +185,16 @@ func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry)
 
 // readCached calls each with the cached entries after cookie. It returns Show if each has refused one, End, or Ask where
 // a name or its attributes are not known.
-func (n *node) readCached(ctx context.Context, cookie uint64, each func(dircache.Entry, Node) bool) (dircache.Step, error) {
+func (d *Dir) readCached(ctx context.Context, cookie uint64, each func(dircache.Entry, Node) bool) (dircache.Step, error) {
 	for {
-		e, step, err := n.nextEntry(ctx, cookie)
+		e, step, err := d.n.nextEntry(ctx, cookie)
 		if step != dircache.Show {
 			return step, err
 		}
-		out, ok := n.c.cachedAttr(e.Ino)
+		out, ok := d.cachedAttr(e.Ino)
+		if !ok && ctx.Err() == nil && d.c.revalidate(ctx, e.Ino) {
+			continue
+		}
 		if !ok {
 			return dircache.Ask, nil
 		}
@@ -280,4 +287,20 @@ func (d *Dir) install(k *session.Call, req *wire.ReadDir, r *wire.ReadDirReply) 
 	n.grant(k, r.DirRights, 0)
 	n.directory().parent = r.Parent
 	n.names().Install(k.Num(), dircache.Page(req, r))
+}
+
+// fetchAhead is fetch for the prefetcher, which may ask for a page that is cached.
+func (d *Dir) fetchAhead(ctx context.Context, cookie uint64) error {
+	d.c.revalidate(ctx, d.n.ino)
+	step, err := d.readCached(ctx, cookie, func(e dircache.Entry, out Node) bool {
+		d.page = append(d.page, wire.DirEntry{Name: e.Name, Cookie: e.Cookie, Attr: out.Attr})
+		return len(d.page) < d.ahead.Max
+	})
+	if d.end = step == dircache.End; step != dircache.Ask {
+		return err
+	}
+	if err = d.fetch(ctx, cookie); err == nil {
+		d.c.met.prefetchedEntries.Add(len(d.page))
+	}
+	return err
 }

@@ -33,7 +33,7 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 	cluster := newCluster(t, 2, false) // not beside other tests: turns need four changes of a mount in 100 ms
 	maker, attempts := cluster.connect(nil), 0
 	var unasked [3]atomic.Int64
-	eventually(t, "each mount has made names in a turn asynchronously", func() bool {
+	eventually(t, "each mount has made names in a turn without a request", func() bool {
 		attempts++
 		name := fmt.Sprint(attempts)
 		mkdir(t, maker, maker.Root(), name)
@@ -46,8 +46,8 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 	})
 }
 
-// fillInTurns has mounts fill their root for some seconds, or until each has made enough names in a turn without
-// waiting, which it adds to unasked. Each also tries the name that another has made last, which no cache may deny.
+// fillInTurns has mounts fill their root for some seconds, or until each has made enough names in a turn without a
+// request, which it adds to unasked. Each also tries the name that another has made last, which no filter may deny.
 func fillInTurns(t *testing.T, clients []*Client, unasked []atomic.Int64) (enough bool) {
 	served := func() bool {
 		for rank := range unasked {
@@ -64,13 +64,13 @@ func fillInTurns(t *testing.T, clients []*Client, unasked []atomic.Int64) (enoug
 	for rank, c := range clients {
 		all.Go(func() {
 			for i := 0; !served() && !t.Failed() && time.Now().Before(end); i++ {
-				name, early := fmt.Sprint(rank, ".", i), c.met.early.Get()
+				name, misses, early := fmt.Sprint(rank, ".", i), c.met.entryMiss.Get(), c.met.early.Get()
 				if err := makeExclusive(c, name); err != nil {
-					t.Errorf("mount %d has made %d names, %d asynchronously: %v", rank, i, unasked[rank].Load(), err)
+					t.Errorf("mount %d has made %d names, %d without a request: %v", rank, i, unasked[rank].Load(), err)
 				}
 				made.Add(1)
 				last[rank].Store(&name)
-				if early == c.met.early.Get() {
+				if misses != c.met.entryMiss.Get() || early == c.met.early.Get() {
 					continue
 				}
 				unasked[rank].Add(1)

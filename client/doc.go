@@ -10,6 +10,7 @@
 //	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
 //	                  resized.go
 //	capabilities      rights.go recall.go glimpse.go notify.go pages.go claim.go linkclaims.go idle.go cached.go shed.go
+//	                  revalidate.go
 //	names             names.go dir.go dircache.go prefetch*.go make.go link.go remove.go rename.go trash.go
 //	                  snapdir.go namelock.go whiteout.go
 //	async operations  early.go await.go unlogged.go numbers.go intentfile.go resume.go
@@ -68,7 +69,7 @@
 //
 // Order: cachePager.mu and Client.shedding; names (namelock.go) and Client.removals, which last for a call; mountLosses.mu.
 // Then node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, prefetcher.mu,
-// Client.runMu and the locks of packages session, reader and servers, none of which is held while another of them is taken, but
+// inactive.mu, Client.runMu and the locks of packages session, reader and servers, none of which is held while another of them is taken, but
 // for table.mu before activeSet.mu, prefetcher.mu and cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
 // servers, and lender.mu before Client.runMu. No two nodes' mu are held together.
 // From node.mu on, none is held while waiting for the network, for memory or for the

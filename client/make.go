@@ -210,7 +210,7 @@ func (n *node) unborn(p *node, m *wire.Make, list []byte) {
 		}
 	case inode.Dir:
 		n.caps.Own(inode.W | inode.D)
-		n.names().Install(n.c.ses.Mark(), dircache.Empty(inode.D))
+		n.names().Install(n.c.ses.Mark(), dircache.Empty(&n.attr, inode.D))
 		n.dir.parent = p.ino
 		n.dir.quota, n.dir.placed = p.dir.quota, p.dir.placed
 		if len(list) > 0 {
@@ -282,7 +282,7 @@ func (n *node) firstSeen(k *session.Call, m *wire.Make, r *wire.EntryReply, flag
 		n.target = r.Target
 	}
 	if m.What == inode.Dir && r.Attr.Size == 0 {
-		n.names().Install(k.Num(), dircache.Empty(r.Rights))
+		n.names().Install(k.Num(), dircache.Empty(&r.Attr, r.Rights))
 	}
 	if !m.Open {
 		return nil

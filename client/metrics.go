@@ -14,6 +14,7 @@ func (c *Client) gauges(s *metrics.Set) {
 	gauge("unwritten_bytes", func() float64 { return float64(c.budget.inUse()) })
 	gauge("inodes", func() float64 { return float64(c.table.size()) })
 	gauge("names", func() float64 { return float64(c.table.names.Load()) })
+	gauge("inactive_entries", func() float64 { return float64(c.table.inactive.size()) })
 	gauge("background_files", func() float64 {
 		c.taskMu.Lock()
 		defer c.taskMu.Unlock()
@@ -26,7 +27,7 @@ func (c *Client) gauges(s *metrics.Set) {
 type counters struct {
 	set                   *metrics.Set
 	recalls, glimpses     *metrics.Counter
-	returned              *metrics.Counter
+	returned, revalidated *metrics.Counter
 	chunkRecalls          *metrics.Counter
 	early, spoilt         *metrics.Counter
 	writes, writeBytes    *metrics.Counter
@@ -49,8 +50,9 @@ func newCounters(s *metrics.Set) *counters {
 		syncs: c("chunk_syncs_total"), commits: c("commits_total"), committed: c("committed_files_total"),
 		early: c("early_changes_total"), spoilt: c("lost_early_changes_total"),
 		resent: c("resent_writes_total"), dropped: c("dropped_replicas_total"), lost: c("lost_bytes_total"),
-		stripes:   c("coded_stripes_total"),
-		entryHits: c("entry_hits_total"), entryMiss: c("entry_misses_total"),
+		revalidated: c("revalidated_inodes_total"),
+		stripes:     c("coded_stripes_total"),
+		entryHits:   c("entry_hits_total"), entryMiss: c("entry_misses_total"),
 		attrHits: c("attr_hits_total"), attrMisses: c("attr_misses_total"),
 		prefetchedEntries: c("prefetched_entries_total"), prefetchedW: c("prefetched_rights_total"),
 	}

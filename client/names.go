@@ -20,12 +20,16 @@ func (c *Client) Lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	}
 	p := c.begin(parent)
 	defer p.unpin()
-	if out, ok, err := c.cached(ctx, p, name); ok && (err == nil || !c.unlisted(parent, name)) {
+	out, ok, err := c.cached(ctx, p, name)
+	if !ok && c.revalidate(ctx, parent) {
+		out, ok, err = c.cached(ctx, p, name)
+	}
+	if ok && (err == nil || !c.unlisted(parent, name)) {
 		c.met.entryHits.Inc()
 		return out, err
 	}
 	c.met.entryMiss.Inc()
-	out, err := c.lookup(ctx, parent, name)
+	out, err = c.lookup(ctx, parent, name)
 	if err == nil || errors.Is(err, status.NotFound) {
 		c.prefetch.miss(p, prefetch.Lookup{Dir: parent, Name: name, Ino: out.Attr.Ino})
 	}
@@ -74,13 +78,26 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	ttl := p.lend(name, ino)
 	writes := p.holdsW()
 	p.mu.Unlock()
-	if !ok || ino != 0 && !writes && !c.table.has(ino) { // a miss has the neighbours fetched, which have gone back, too
+	if !ok {
 		return Node{}, false, nil
 	}
 	if ino == 0 {
 		return Node{EntryTTL: ttl}, true, status.NotFound
 	}
-	c.prefetch.hit(prefetch.Lookup{Dir: p.ino, Name: name, Ino: ino})
+	found := prefetch.Lookup{Dir: p.ino, Name: name, Ino: ino}
+	if n := c.table.find(ino); n != nil {
+		n.mu.Lock()
+		regained := n.firstUse()
+		n.mu.Unlock()
+		if n.unpin(); regained && !c.prefetch.knows(ino) { // it needs the directory's entries to fetch bytes
+			c.prefetch.miss(p, found)
+		}
+	} else if ctx.Err() == nil && c.revalidate(ctx, ino) {
+		return c.cached(ctx, p, name)
+	} else if !writes { // a miss has the neighbours fetched, which have been evicted, too
+		return Node{}, false, nil
+	}
+	c.prefetch.hit(found)
 	out, err = c.GetAttr(ctx, ino)
 	if gone(err) {
 		return Node{}, false, nil // it changed just now
@@ -127,7 +144,7 @@ func (c *Client) installNode(k *session.Call, r *wire.EntryReply) Node {
 		}
 	}
 	if r.Attr.Kind == inode.Dir && r.Attr.Size == 0 && r.Rights&inode.D != 0 {
-		n.names().Install(k.Num(), dircache.Empty(r.Rights))
+		n.names().Install(k.Num(), dircache.Empty(&r.Attr, r.Rights))
 	}
 	return out
 }

@@ -16,6 +16,7 @@ import (
 type node struct {
 	c       *Client
 	ino     inode.Ino
+	order   uint64       // in which the table has made its nodes
 	pins    atomic.Int32 // from 0 to 1 only under table.mu
 	granted atomic.Bool  // the mount or its kernel has had a capability on it since it was last returned
 
@@ -68,7 +69,7 @@ type node struct {
 
 // newNode makes a node. table.mu is held.
 func newNode(c *Client, ino inode.Ino) *node {
-	n := &node{c: c, ino: ino}
+	n := &node{c: c, ino: ino, order: c.table.made.Add(1)}
 	n.mu.n, n.use.last = n, c.table.ticks.Load()
 	n.proto.Init(&c.proto, nodeOwner{n}, ino, fileproto.State{Caps: &n.caps, Attr: &n.attr, Known: &n.known, Dead: &n.dead})
 	c.table.versions.restore(n)

@@ -72,6 +72,12 @@ func (p *prefetcher) forget(dir inode.Ino) {
 	p.policy.Forget(dir)
 }
 
+func (p *prefetcher) knows(ino inode.Ino) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.policy.Knows(ino)
+}
+
 func (p *prefetcher) list(dir inode.Ino) {
 	p.decide(func(now int64) prefetch.Batch { return p.policy.List(now, dir) })
 }
@@ -162,11 +168,10 @@ func (c *Client) fetchPage(ctx context.Context, page prefetch.Page) (entries []w
 		at = 0
 	}
 	d := &Dir{c: c, n: n, ahead: &page}
-	if err := d.fetch(ctx, at); err != nil || len(d.page) == 0 {
+	if err := d.fetchAhead(ctx, at); err != nil || len(d.page) == 0 {
 		return nil, false
 	}
 	entries, more = d.page, !d.end
-	c.met.prefetchedEntries.Add(len(entries))
 	if more {
 		n.mu.Lock()
 		s.ahead = entries[len(entries)-1].Cookie

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -14,7 +15,8 @@ import (
 )
 
 // What a mount has cached costs the master memory, and holds other mounts up when this host falls silent. So it gives R and
-// D back when it has not used them for a while, when it has evicted the node, and when the master asks it to.
+// D back when it has not used them for a while, when it has evicted the node, and when the master asks it to. Unless the
+// node was evicted, its names stay: see revalidate.go.
 //
 // Ages are in ticks of a second, which pass only while this process runs. The kernel asks again for whatever programs use
 // when its TTL is over, which is within a lease.
@@ -28,9 +30,10 @@ const (
 
 // cacheUse is how programs use a node. It is guarded by node.mu.
 type cacheUse struct {
-	last  uint32 // tick in which the mount has last relied on a capability
-	asked uint32 // in which a program has last asked for this very inode
-	times uint8  // in how many it has
+	last     uint32 // tick in which the mount has last relied on a capability
+	asked    uint32 // in which a program has last asked for this very inode
+	times    uint8  // in how many it has
+	regained bool   // a wire.Revalidate has brought it, and no program has used it since
 }
 
 // evictedNode is what is left of a node that was evicted with a capability.
@@ -131,6 +134,7 @@ func (n *node) mayGo() bool {
 }
 
 func (c *Client) giveBackSome(list []evictedNode, want func(*node) bool) {
+	var idle []dircache.Kept
 	for part := range slices.Chunk(list, returnBatch) {
 		var nodes []*node
 		for _, e := range part {
@@ -139,13 +143,14 @@ func (c *Client) giveBackSome(list []evictedNode, want func(*node) bool) {
 			}
 		}
 		c.askVersions(nodes)
-		c.giveBack(nodes, want)
+		idle = append(idle, c.giveBack(nodes, want)...)
 	}
+	c.table.inactive.add(idle, c.table.limit.Load())
 }
 
 // giveBack returns the capabilities of the nodes that want still picks, removes those from the table, and unpins all. It
-// includes nodes that hold nothing, of which the master may believe otherwise.
-func (c *Client) giveBack(nodes []*node, want func(*node) bool) {
+// includes nodes that hold nothing, of which the master may believe otherwise. It returns what outlives them.
+func (c *Client) giveBack(nodes []*node, want func(*node) bool) (idle []dircache.Kept) {
 	var gone []*node
 	c.proto.Return(protosOf(nodes), func(f *fileproto.Inode) fileproto.Verdict {
 		n := nodeOf(f)
@@ -153,6 +158,9 @@ func (c *Client) giveBack(nodes []*node, want func(*node) bool) {
 			return fileproto.Stay
 		}
 		gone = append(gone, n)
+		if k, ok := n.kept(); ok {
+			idle = append(idle, k)
+		}
 		if n.lapsed() {
 			return fileproto.GoQuietly
 		}
@@ -161,4 +169,5 @@ func (c *Client) giveBack(nodes []*node, want func(*node) bool) {
 	c.met.returned.Add(len(gone))
 	unpinAll(nodes)
 	c.table.removeEmpty(gone)
+	return idle
 }

@@ -204,3 +204,10 @@ func TestLateGrantIsClaimed(t *testing.T) {
 		t.Errorf("a new leader is told of %+v", open.Held)
 	}
 }
+
+// has reports whether ino has a node.
+func (t *table) has(ino inode.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[ino] != nil
+}

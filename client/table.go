@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 )
 
 // table is the bounded set of nodes, in the order of their last use.
@@ -19,9 +20,11 @@ type table struct {
 	evicted []evictedNode // whose capabilities have yet to go back
 	ticks   atomic.Uint32 // see shed.go
 	names   atomic.Int64  // names cached in all directories
+	made    atomic.Uint64 // nodes so far
 
 	active   activeSet
 	versions pageVersions
+	inactive inactive
 }
 
 func newTable(c *Client, limit int64) *table {
@@ -30,6 +33,7 @@ func newTable(c *Client, limit int64) *table {
 		versions: pageVersions{},
 		byUse:    lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
 	}
+	t.inactive.list, t.inactive.asked = dircache.NewInactive(), make(map[inode.Ino]chan struct{})
 	t.limit.Store(limit)
 	return t
 }
@@ -69,13 +73,6 @@ func (t *table) size() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.nodes)
-}
-
-// has reports whether ino has a node.
-func (t *table) has(ino inode.Ino) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.nodes[ino] != nil
 }
 
 // find returns the node of ino pinned, or nil.

@@ -70,7 +70,7 @@ func (n *node) takeName(k *session.Call, a *change, r outcome, err error) time.D
 		return 0
 	}
 	e := dircache.Entry{Name: r.name, Ino: r.ino, Cookie: r.cookie}
-	if n.names().Install(k.Num(), dircache.Changed(e, r.rights, !a.Waits)) && a.Waits {
+	if n.names().Install(k.Num(), dircache.Changed(e, r.attr, r.rights, !a.Waits)) && a.Waits {
 		return n.lend(r.name, r.ino)
 	}
 	return 0

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // Host is the mount, as its directories see it.
@@ -38,15 +39,21 @@ type queued struct {
 	doubted bool // another mount may have changed the name, too, or the master may refuse them
 }
 
+// layer is what the mount knows of the master's names.
+type layer struct {
+	names    map[string]binding
+	complete bool            // what names lacks does not exist
+	filter   wire.NameFilter // nor does what both names and this lack
+	listing  *listing        // nil: the order is not known
+	version  inode.Version   // if the directory has this one, all the above is true
+}
+
 // Dir is the cached names of one directory.
 type Dir struct {
 	host Host
 	caps *caps.State
 
-	names    map[string]binding
-	complete bool     // what names lacks does not exist
-	listing  *listing // nil: the order is not known
-
+	layer
 	overlay map[string]queued
 	locked  []string
 }
@@ -74,7 +81,7 @@ func (d *Dir) meaning(name string) (ino inode.Ino, known bool) {
 		return q.ino, true
 	}
 	b, ok := d.names[name]
-	return b.ino, ok || d.complete
+	return b.ino, ok || d.complete || d.filter.Lacks(name)
 }
 
 // Means reports whether a name is known to have this meaning.
@@ -161,13 +168,13 @@ func (d *Dir) Revoke(names ...string) {
 		}
 		d.doubt(name)
 	}
-	d.complete, d.listing = false, nil
+	d.complete, d.filter, d.listing = false, nil, nil
 }
 
 // Drop forgets the master's names. Those of queued operations are unknown until the master has answered these.
 func (d *Dir) Drop() {
 	d.host.CountNames(-len(d.names))
-	d.names, d.complete, d.listing = nil, false, nil
+	d.layer = layer{}
 	for name := range d.overlay {
 		d.doubt(name)
 	}

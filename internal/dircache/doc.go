@@ -9,5 +9,8 @@
 // A listing has the master's order and cookies, also after the mount's own changes. So a reader can change between the
 // cache and the master at any entry.
 //
+// When the mount returns D, the lower layer moves to the list Inactive with the directory's version. It comes back if a
+// wire.Revalidate finds that version unchanged.
+//
 // The package is pure. The owner of a Dir guards it with the lock of its caps.State.
 package dircache

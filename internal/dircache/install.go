@@ -7,11 +7,14 @@ import (
 
 // Reply is what one reply of the master says about the names of a directory.
 type Reply struct {
-	kind   replyKind
-	rights inode.Rights // on the directory. Without D the reply may not be cached, although the mount may hold D
-	entry  Entry
-	page   *wire.ReadDirReply
-	after  uint64 // the cookie at which page begins
+	kind    replyKind
+	rights  inode.Rights  // on the directory. Without D the reply may not be cached, although the mount may hold D
+	version inode.Version // of the directory
+	entry   Entry
+	filter  wire.NameFilter
+	kept    *Contents
+	page    *wire.ReadDirReply
+	after   uint64 // the cookie at which page begins
 }
 
 type replyKind uint8
@@ -21,32 +24,41 @@ const (
 	ofSeries
 	ofListing
 	ofEmpty
+	ofKept
 	ofChange
 	ofAsync
 )
 
 // Found is the reply to the lookup of a name, which may not exist.
 func Found(name string, r *wire.EntryReply) Reply {
-	return Reply{kind: ofLookup, rights: r.DirRights, entry: Entry{Name: name, Ino: r.Attr.Ino}}
+	e := Entry{Name: name, Ino: r.Attr.Ino}
+	return Reply{kind: ofLookup, rights: r.DirRights, version: r.DirVersion, entry: e, filter: r.Names}
 }
 
 // Page is a part of the listing, or a series of numbered names.
 func Page(req *wire.ReadDir, r *wire.ReadDirReply) Reply {
 	if req.After != "" {
-		return Reply{kind: ofSeries, rights: r.DirRights, page: r}
+		return Reply{kind: ofSeries, rights: r.DirRights, version: r.DirVersion, page: r}
 	}
-	return Reply{kind: ofListing, rights: r.DirRights, page: r, after: req.Cookie}
+	return Reply{kind: ofListing, rights: r.DirRights, version: r.DirVersion, page: r, after: req.Cookie}
 }
 
 // Empty says that the directory has no names.
-func Empty(rights inode.Rights) Reply { return Reply{kind: ofEmpty, rights: rights} }
+func Empty(dir *inode.Attr, rights inode.Rights) Reply {
+	return Reply{kind: ofEmpty, rights: rights, version: dir.Version}
+}
+
+// Revalidated is the reply about a directory that was inactive.
+func Revalidated(k Kept, r *wire.Revalidated) Reply {
+	return Reply{kind: ofKept, rights: r.Rights, version: r.Attr.Version, kept: k.Contents}
+}
 
 // Changed is the reply to the mount's own change of a name. async: Queue was told of it.
-func Changed(e Entry, rights inode.Rights, async bool) Reply {
+func Changed(e Entry, dir *inode.Attr, rights inode.Rights, async bool) Reply {
 	if async {
-		return Reply{kind: ofAsync, rights: rights, entry: e}
+		return Reply{kind: ofAsync, rights: rights, version: dir.Version, entry: e}
 	}
-	return Reply{kind: ofChange, rights: rights, entry: e}
+	return Reply{kind: ofChange, rights: rights, version: dir.Version, entry: e}
 }
 
 // Install takes the reply to a call, after the capabilities that it grants, and reports whether it is good for the cache.
@@ -55,14 +67,23 @@ func Changed(e Entry, rights inode.Rights, async bool) Reply {
 // The lease does not matter. It may be renewed, and no revocation would tell of the mount's own changes meanwhile.
 func (d *Dir) Install(call uint64, r Reply) bool {
 	good := r.rights&inode.D != 0 && d.caps.May(inode.D) && d.caps.Fresh(call)
+	resent := call < d.host.Connected()
+	if good && !resent { // else the version may include changes of this mount whose repeated replies have yet to come
+		d.version = r.version
+	}
 	switch {
 	case r.kind == ofChange || r.kind == ofAsync:
-		return d.change(r, good, call < d.host.Connected())
+		return d.change(r, good, resent)
 	case !good:
 	case r.kind == ofLookup:
+		if r.filter != nil {
+			d.filter = r.filter
+		}
 		d.learn(r.entry)
 	case r.kind == ofEmpty:
 		d.complete = true
+	case r.kind == ofKept:
+		return r.kept.validAt(r.version) && d.restore(r.kept.layer)
 	case r.kind == ofSeries:
 		d.learnAll(r.page.Entries)
 	default:
@@ -91,6 +112,22 @@ func (d *Dir) change(r Reply, good, resent bool) bool {
 		d.listing = nil
 	}
 	d.set(e)
+	return true
+}
+
+// restore takes back kept names that are valid, unless it needs none. Those that the mount has learned since stay.
+func (d *Dir) restore(kept layer) bool {
+	if d.complete && kept.listing == nil || d.host.Crowded() {
+		return false
+	}
+	learned := d.names
+	d.host.CountNames(len(kept.names) - len(learned))
+	d.layer = kept
+	for name, b := range learned {
+		if _, ok := d.names[name]; !ok {
+			d.set(Entry{name, b.ino, b.cookie})
+		}
+	}
 	return true
 }
 

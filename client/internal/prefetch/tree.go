@@ -227,3 +227,6 @@ func (p *Policy) visit(at place, need Need) (near bool) {
 	d.last[need] = int32(at.index)
 	return near
 }
+
+// Knows reports whether an inode is among the hints.
+func (p *Policy) Knows(ino inode.Ino) bool { return p.index[ino].dir != nil }

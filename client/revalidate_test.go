@@ -1,0 +1,147 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// idleOut lets so much time pass for a client that all its capabilities go back.
+func idleOut(t *testing.T, c *Client) {
+	t.Helper()
+	eventually(t, "the mount holds nothing", func() bool {
+		for _, n := range c.table.all() {
+			if n.mu.Lock(); n.dir != nil {
+				n.dir.kernel.until = 0
+			}
+			n.mu.Unlock()
+			n.unpin()
+		}
+		pass(c, uint32(2*c.ses.Lease()/time.Second))
+		return c.table.size() == 0
+	})
+}
+
+// requestsOf counts what a client asks the master during a function.
+func requestsOf(c *Client, do func()) uint64 {
+	before := c.ses.Mark()
+	do()
+	return c.ses.Mark() - before - 1 // Mark takes a number, too
+}
+
+// lookUpTree visits the files of makeTree by their names.
+func lookUpTree(t *testing.T, c *Client, idle func(), visit func(inode.Ino)) {
+	t.Helper()
+	for i := range treeDirs {
+		dir, err := c.Lookup(bg, c.Root(), fmt.Sprint("d", i))
+		noError(t, err)
+		for k := range treeFiles / treeDirs {
+			f, err := c.Lookup(bg, dir.Attr.Ino, fmt.Sprint(k*7))
+			noError(t, err)
+			idle()
+			visit(f.Attr.Ino)
+		}
+		if _, err := c.Lookup(bg, dir.Attr.Ino, "none"); !errors.Is(err, status.NotFound) {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestTreeIsRegainedInBatches(t *testing.T) {
+	connect, _, _ := makeTree(t)
+	for how, through := range map[string]func(*testing.T, *Client, func(), func(inode.Ino)){
+		"lookups":  lookUpTree,
+		"listings": func(t *testing.T, c *Client, idle func(), visit func(inode.Ino)) { walk(t, c, c.Root(), idle, visit) },
+	} {
+		c := connect()
+		idle, stat := watchPrefetch(c), func(ino inode.Ino) { attr(t, c, ino) }
+		walk(t, c, c.Root(), idle, stat)
+		idleOut(t, c)
+		if n := requestsOf(c, func() { through(t, c, idle, stat) }); n == 0 || n > 5 {
+			t.Errorf("%s: %d requests for %d directories", how, n, treeDirs)
+		}
+		idleOut(t, c)
+		if through(t, c, idle, readFirstByte(t, c)); c.count("block_hits") < treeFiles/2 {
+			t.Errorf("%s: %d of %d regained files were fetched ahead", how, c.count("block_hits"), treeFiles)
+		}
+	}
+}
+
+func TestIdleMountSeesChanges(t *testing.T) {
+	connect, dirs, files := makeTree(t)
+	c, other := connect(), connect()
+	link, err := other.Make(bg, wire.Make{Parent: dirs[3], Name: "link", What: inode.Symlink, Target: "0"})
+	noError(t, errors.Join(err, other.Close(bg)))
+	walk(t, c, c.Root(), watchPrefetch(c), func(inode.Ino) {})
+	_, err = c.Readlink(bg, link.Attr.Ino)
+	noError(t, err)
+	idleOut(t, c)
+
+	other, recalls := connect(), c.met.recalls.Get()
+	_, err = other.SetAttr(bg, files[treeFiles-1], wire.SetAttr{Valid: wire.SetMode, Mode: 0o600})
+	noError(t, errors.Join(err, other.Rename(bg, dirs[0], "7", dirs[0], "new", 0), other.Rename(bg, c.Root(), "d2", dirs[1], "d2", 0)))
+	if noError(t, other.Close(bg)); c.met.recalls.Get() != recalls {
+		t.Error("the idle mount has held the other one up")
+	}
+	if names := list(t, c, dirs[0]); slices.Contains(names, "7") || !slices.Contains(names, "new") {
+		t.Errorf("after a rename it lists %v", names)
+	}
+	moved, err := c.OpenDir(bg, dirs[2])
+	noError(t, err)
+	defer moved.Close()
+	if mode := attr(t, c, files[treeFiles-1]).Mode; mode != 0o600 || moved.Parent() != dirs[1] {
+		t.Errorf("it shows mode %o and parent %d", mode, moved.Parent())
+	}
+	attr(t, c, link.Attr.Ino)
+	c.withNode(link.Attr.Ino, func(n *node) {
+		if string(n.target) != "0" {
+			t.Errorf("it has kept the target %q", n.target)
+		}
+	})
+}
+
+// entriesAfter reads an open directory to its end.
+func entriesAfter(t *testing.T, d *Dir, cookie uint64) (entries []wire.DirEntry) {
+	t.Helper()
+	noError(t, d.Read(bg, cookie, func(e DirEntry) bool {
+		entries = append(entries, wire.DirEntry{Name: e.Name, Cookie: e.Cookie, Attr: inode.Attr{Ino: e.Node.Attr.Ino}})
+		return true
+	}))
+	return entries
+}
+
+func TestListingIsKeptOverChangesAndSeeks(t *testing.T) {
+	cl := startLongLeased(t, 1)
+	for how, tune := range map[string]func(*Config){"async": nil, "sync": func(cfg *Config) { cfg.Intents = "" }} {
+		c := cl.connect(tune)
+		dir := mkdir(t, c, c.Root(), how)
+		d, err := c.OpenDir(bg, dir)
+		noError(t, err)
+		var made Node
+		for i := range 8 {
+			made, err = c.Make(bg, wire.Make{Parent: dir, Name: fmt.Sprint(i), What: inode.FIFO})
+			noError(t, err)
+		}
+		_, err = c.Link(bg, made.Attr.Ino, dir, "link")
+		noError(t, errors.Join(err, c.Rename(bg, dir, "4", dir, "5", wire.RenameExchange), c.Remove(bg, dir, "0", false),
+			c.Rename(bg, dir, "1", dir, "new", 0), c.Rename(bg, dir, "2", dir, "3", 0)))
+		got := entriesAfter(t, d, 0)
+		for i, e := range got {
+			if d.loaded || !slices.Equal(entriesAfter(t, d, e.Cookie), got[i+1:]) {
+				t.Errorf("%s: the entries after %q are wrong, or from the master: %v", how, e.Name, d.loaded)
+			}
+		}
+		theirs, err := cl.connect(nil).OpenDir(bg, dir)
+		noError(t, err)
+		if want := entriesAfter(t, theirs, 0); len(got) != 7 || !slices.Equal(got, want) {
+			t.Errorf("%s: the cache lists %v, and the master %v", how, got, want)
+		}
+		noError(t, errors.Join(d.Close(), theirs.Close()))
+	}
+}
