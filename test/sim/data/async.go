@@ -2,6 +2,7 @@ package data
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/writeback"
@@ -12,19 +13,29 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Async metadata operations of mounts with a credential. Package meta orders them, as in the product; the rest follows
-// client/early.go, make.go and rename.go. All names are new, so that a mount needs no table of them.
+// Async metadata operations. Package meta orders them and package dircache shows them, as in the product; the rest follows
+// client/early.go, make.go and rename.go.
 
 type async struct {
-	queue   *meta.Queue[*operation]
-	numbers []inode.Ino // reserved
-	made    []*entry    // by this process
-	leaving bool        // the queue is about to be sent
+	queue   *meta.Queue[*operation] // nil: the mount makes none
+	open    []*operation            // that have no answer, with those whose callers wait
+	numbers []inode.Ino             // reserved
+	made    []*entry                // by this process
+	leaving bool                    // the queue is about to be sent
 }
 
 type operation struct {
 	meta.Op
-	install func(*request, error)
+	means   []inode.Ino           // for each of Names, unless its caller waits
+	excused bool                  // the mount has lost W, so the master may refuse it
+	install func(*request, error) // may be nil
+}
+
+// excuse lets the master refuse the operations that are open.
+func (a *async) excuse() {
+	for _, o := range a.open {
+		o.excused = true
+	}
 }
 
 // entry is an inode that a program was told it has made.
@@ -88,7 +99,7 @@ func (m *mount) maker() {
 
 // makeOrMove is one call of a maker. It mostly stays in directories of its own, where no other mount is in its way.
 func (m *mount) makeOrMove() {
-	w, a := m.w, &m.guest.async
+	w, a := m.w, &m.async
 	dir := m.file(pick(w, w.access.dirs))
 	recent := a.made[max(0, len(a.made)-6):]
 	for _, e := range recent {
@@ -127,7 +138,8 @@ func (f *file) claim() bool {
 
 func (f *file) changeable() bool {
 	g := f.m.guest
-	return f.proto.Can(inode.W|inode.D) && f.known && g.announced == nil && g.async.queue.Ready()
+	return f.proto.Can(inode.W|inode.D) && f.known && (g == nil || g.announced == nil) && f.m.async.queue.Ready() &&
+		!mountHost{f.m}.Crowded()
 }
 
 // create is mkdir(2), or creat(2) with a write.
@@ -144,7 +156,7 @@ func (m *mount) create(dir *file) {
 		return
 	}
 	var e *entry
-	if dir.claim() && len(m.guest.async.numbers) > 0 {
+	if dir.claim() && len(m.async.numbers) > 0 {
 		e = m.makeEarly(dir, req)
 	} else {
 		e = m.makeAndWait(req)
@@ -152,7 +164,7 @@ func (m *mount) create(dir *file) {
 	if m.endChange(); e == nil {
 		return
 	}
-	w.access.entries, m.guest.async.made = append(w.access.entries, e), append(m.guest.async.made, e)
+	w.access.entries, m.async.made = append(w.access.entries, e), append(m.async.made, e)
 	if e.dir {
 		return
 	}
@@ -164,7 +176,7 @@ func (m *mount) create(dir *file) {
 }
 
 func (m *mount) reserve() {
-	if a := &m.guest.async; len(a.numbers) == 0 {
+	if a := &m.async; len(a.numbers) == 0 {
 		var reply wire.ReserveReply
 		_ = m.do(&wire.Reserve{Count: 64}, &reply, func(*request, error) { a.numbers = reply.Inos }) // or none
 	}
@@ -184,30 +196,29 @@ func (m *mount) makeAndWait(req *wire.Make) *entry {
 }
 
 func (m *mount) makeEarly(dir *file, req *wire.Make) *entry {
-	w, a := m.w, &m.guest.async
+	w, a := m.w, &m.async
 	req.Ino, a.numbers, req.Time, req.Goal = a.numbers[0], a.numbers[1:], w.wall().UnixNano(), dir.attr.Goal
 	delete(m.files, req.Ino)
 	f := m.file(req.Ino)
 	f.attr = inode.Attr{Ino: req.Ino, Kind: req.What, Mode: req.Mode, Uid: req.Uid, Gid: req.Gid}
 	f.attr.Make(&dir.attr, nil, 0, req.Time)
-	f.known, f.making, f.early, f.dir = true, true, 1, req.What == inode.Dir
+	f.known, f.making, f.dir = true, true, req.What == inode.Dir
 	if f.caps.Own(inode.R | inode.W); f.dir {
 		f.caps.Own(inode.D)
-	} else {
+	} else if req.What == inode.File {
 		f.data = writeback.New(&m.cfg, f.ino, 0, req.Time)
 		f.data.SetLayout(&f.layout)
 		w.truth.made(f.ino, req.Time)
 	}
 	e, reply := &entry{file: f, name: meta.Name{Dir: dir.ino, Name: req.Name}}, &wire.EntryReply{}
 	name := e.name
-	dir.early++
 	m.add(&operation{
-		Op: meta.Op{Req: req, Reply: reply, Names: []meta.Name{name}, Inodes: []inode.Ino{dir.ino, f.ino}, Made: f.ino},
+		Op:    meta.Op{Req: req, Reply: reply, Names: []meta.Name{name}, Inodes: []inode.Ino{dir.ino, f.ino}, Made: f.ino},
+		means: []inode.Ino{f.ino},
 		install: func(k *request, err error) {
 			if f.made(k, reply, err); err == nil {
 				e.logged = name
 			}
-			dir.changed(k, reply.DirRights, &reply.Parent, err)
 		},
 	})
 	return e
@@ -216,7 +227,6 @@ func (m *mount) makeEarly(dir *file, req *wire.Make) *entry {
 // made takes the answer to the Make of the inode.
 func (f *file) made(k *request, reply *wire.EntryReply, err error) {
 	f.making = false
-	f.early--
 	defer f.cond.Broadcast()
 	defer f.unlock()
 	if err != nil {
@@ -229,7 +239,7 @@ func (f *file) made(k *request, reply *wire.EntryReply, err error) {
 	switch {
 	case lost != 0:
 		f.confirm(reply.Rights)
-	case !f.dir && f.caps.Holds(inode.W):
+	case f.attr.Kind == inode.File && f.caps.Holds(inode.W):
 		f.data.Base(reply.Attr.Size, reply.Attr.Mtime)
 		if reply.Lease && len(reply.Chunks[0].Replicas) > 0 {
 			f.data.Use(f.m.now(), 0).Lease(reply.Chunks[0])
@@ -237,16 +247,29 @@ func (f *file) made(k *request, reply *wire.EntryReply, err error) {
 	}
 }
 
-// changed takes the answer to an async operation in the directory.
-func (f *file) changed(k *request, rights inode.Rights, a *inode.Attr, err error) {
-	if f.early--; err == nil {
-		f.proto.Grant(k.Num, rights, inode.W)
-		f.proto.Learn(a)
-	} else {
-		f.known = false
-		f.caps.Drop(inode.R | inode.W | inode.D)
+// answered takes the answer to a change of names.
+func (m *mount) answered(o *operation, k *request, err error) {
+	m.async.open = slices.DeleteFunc(m.async.open, func(other *operation) bool { return other == o })
+	for _, ino := range o.Inodes {
+		m.file(ino).early--
+		defer m.file(ino).cond.Broadcast()
 	}
-	f.cond.Broadcast()
+	if o.install != nil {
+		o.install(k, err)
+	} else if r, ok := o.Reply.(*wire.EntryReply); ok && err == nil {
+		m.seen(k, r.Rights, &r.Attr)
+	}
+	for i, r := range o.outcomes() {
+		switch dir, name := m.file(o.Names[i].Dir), o.Names[i].Name; {
+		case err == nil:
+			dir.changed(k, name, r, !o.Waits)
+		case !o.Waits:
+			dir.dropNames()
+			dir.names.Refused(name)
+			dir.known = false
+			dir.caps.Drop(inode.R | inode.W | inode.D)
+		}
+	}
 }
 
 // rename moves a file, if that can be done at once.
@@ -262,42 +285,47 @@ func (m *mount) rename(e *entry, to *file) {
 	if !from.claim() || !to.claim() || !from.changeable() || !e.proto.Can(inode.R) || !e.known || e.unsure {
 		return
 	}
-	reply := &wire.RenameReply{}
-	req.Time = m.w.wall().UnixNano()
-	from.early++
-	to.early++
-	e.early++
 	e.moving++
-	m.add(&operation{
-		Op: meta.Op{
-			Req: req, Reply: reply, Slow: true,
-			Names: []meta.Name{e.name, name}, Inodes: []inode.Ino{from.ino, to.ino, e.ino},
-		},
-		install: func(k *request, err error) {
-			e.early--
-			e.moving--
-			if e.unsure = e.unsure || err != nil; err == nil {
-				e.logged = name
-			}
-			e.cond.Broadcast()
-			from.changed(k, reply.DirRights, &reply.Parent, err)
-			to.changed(k, reply.NewDirRights, &reply.NewParent, err)
-		},
+	m.renameEarly(req, e.ino, func(_ *request, err error) {
+		e.moving--
+		if e.unsure = e.unsure || err != nil; err == nil {
+			e.logged = name
+		}
 	})
 	e.name = name
+}
+
+func (m *mount) renameEarly(req *wire.Rename, moved inode.Ino, install func(*request, error)) {
+	req.Time = m.w.wall().UnixNano()
+	m.add(&operation{
+		Op: meta.Op{
+			Req: req, Reply: &wire.RenameReply{}, Slow: true, Inodes: []inode.Ino{req.Parent, req.NewParent, moved},
+			Names: []meta.Name{{Dir: req.NewParent, Name: req.NewName}, {Dir: req.Parent, Name: req.Name}},
+		},
+		means: []inode.Ino{moved, 0}, install: install,
+	})
 }
 
 // add queues an operation that its program is told has succeeded.
 func (m *mount) add(o *operation) {
 	m.w.stats.Async++
 	m.w.Notef("%s: answers %T %+v", m.host, o.Req, o.Req)
-	m.guest.async.queue.Add(o)
+	for _, ino := range o.Inodes {
+		m.file(ino).early++
+	}
+	for i, n := range o.Names {
+		dir := m.file(n.Dir)
+		dir.names.Queue(n.Name, o.means[i])
+		dir.lend(n.Name, o.means[i])
+	}
+	m.async.open = append(m.async.open, o)
+	m.async.queue.Add(o)
 	m.sendAsync(m.w.Between(0, 5*seed.Ms))
 }
 
 // sendAsync has the queue sent after a while.
 func (m *mount) sendAsync(after seed.Nanos) {
-	a := &m.guest.async
+	a := &m.async
 	if a.leaving {
 		return
 	}
@@ -313,11 +341,14 @@ func (m *mount) sendAsync(after seed.Nanos) {
 func (m *mount) finishAsync(o *operation, k *request, err error) {
 	if err != nil {
 		m.loses(fmt.Sprintf("%T %+v", o.Req, o.Req), err)
-		m.w.stats.Lost++
+		if m.w.stats.Lost++; m.w.naming != nil && !o.excused {
+			m.w.Failf("%s has had W all the time, and the master refuses %T %+v: %v", m.host, o.Req, o.Req, err)
+		}
+		m.async.excuse()
 	}
-	q := m.guest.async.queue
+	q := m.async.queue
 	q.Answer(&o.Op)
-	o.install(k, err)
+	m.answered(o, k, err)
 	if q.End(&o.Op); q.Held() {
 		m.sendAsync(0)
 	}
@@ -325,15 +356,16 @@ func (m *mount) finishAsync(o *operation, k *request, err error) {
 
 // dropAsync fails what was not sent when the session ended.
 func (m *mount) dropAsync() {
-	a := &m.guest.async
+	a := &m.async
 	a.numbers = nil
+	a.excuse()
 	for _, o := range a.queue.Drop() {
 		m.finishAsync(o, &request{}, status.Errorf(status.Stale, "%T: its session was ended", o.Req))
 	}
 }
 
 func (m *mount) drainAsync() {
-	for m.guest.async.queue.Open() > 0 {
+	for m.async.queue.Open() > 0 {
 		m.w.Sleep(1 * seed.Ms)
 	}
 }

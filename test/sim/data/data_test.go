@@ -27,6 +27,7 @@ var worlds = []struct {
 	{"parallel", 48, RunInParallel, 1},
 	{"warm", 48, RunWarm, 1},
 	{"kept", 48, RunWithKeptCaches, 2},
+	{"names", 100, RunWithNames, 6},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -58,6 +59,11 @@ func TestSeeds(t *testing.T) {
 			}
 			if runs >= kind.seeds {
 				checkKeptStats(t, kind.name, &sum.Kept)
+			}
+			for path, n := range sum.Names {
+				if kind.name == "names" && runs >= kind.seeds && n < runs/30 {
+					t.Errorf("%d seeds with only %d of these: %s", runs, n, namePaths[path])
+				}
 			}
 			for path, n := range sum.Stripes {
 				if n == 0 && kind.name == "stripes" && runs >= enoughRuns {
@@ -108,6 +114,9 @@ func (s *Stats) add(o *Stats) {
 	a.Killed, a.Lost, a.Regained = a.Killed+b.Killed, a.Lost+b.Lost, a.Regained+b.Regained
 	for path, n := range o.Stripes {
 		s.Stripes[path] += n
+	}
+	for path, n := range o.Names {
+		s.Names[path] += n
 	}
 	for kind, n := range o.Disasters {
 		s.Disasters[kind] += n

@@ -75,5 +75,10 @@
 // TestSeeds/kept has sites in which a second mount keeps cached bytes without a capability, while files change in ways
 // that their attributes do not show, and masters fail or are set back (kept.go).
 //
-// Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, marks.go).
+// TestSeeds/names has worlds without chunkservers, in which programs look up, list and change the same few names, with and
+// without waiting for the master (naming.go). Mounts return and regain their capabilities, and live through failovers and
+// restored backups. The cache of names is real (internal/dircache); names.go models the calls around it, and nametruth.go
+// says what it must answer.
+//
+// Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, names_test.go, marks.go).
 package data

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/status"
@@ -35,7 +36,16 @@ type file struct {
 	shared  bool // its last write was under a shared W
 	weak    bool // what is not secured may be lost with W
 
-	// With a credential.
+	// See names.go.
+	names    dircache.Dir
+	lent     map[string]inode.Ino // the names that the kernel has
+	target   []byte
+	regained bool   // by a revalidation, and not used since
+	owning   int    // calls that change its owner
+	epoch    uint64 // of the leader that has last spoken of its names
+	restores int    // of backups, when its capabilities last went back
+
+	// With async operations.
 	dir         bool
 	undelivered bool // the master lacked something when W was last asked for again
 	dead        bool // the master has called it stale
@@ -53,6 +63,7 @@ func (m *mount) file(ino inode.Ino) *file {
 		f.data.SetLayout(&f.layout)
 		f.proto.Init(&m.proto, fileOwner{f}, ino, fileproto.State{Caps: &f.caps, Attr: &f.attr, Known: &f.known, Dead: &f.dead})
 		f.proto.Attach(&f.data)
+		f.names, f.lent = dircache.New(mountHost{m}, &f.caps), map[string]inode.Ino{}
 		m.files[ino] = f
 	}
 	return f

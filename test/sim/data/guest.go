@@ -26,7 +26,6 @@ type guest struct {
 	evicted bool
 	ousted  bool // its credential keeps it out, which it may not know yet
 
-	async async
 	locks locker
 }
 
@@ -47,9 +46,6 @@ func (m *mount) ruled(reply *wire.SessionReply, o reconnect.Outcome) {
 	g := m.guest
 	g.root, g.rule, g.announced = reply.Root, reply.Rule, nil
 	g.evicted = g.evicted || !o.Began && !m.alive()
-	if o.Began {
-		g.async.begin(reply.Session)
-	}
 	g.locks.confirm(m, o)
 }
 
@@ -167,7 +163,7 @@ func (a *access) oust() {
 }
 
 func (m *mount) losesAll(why error) {
-	if m.guest.async.queue.Open() > 0 {
+	if m.async.queue.Open() > 0 {
 		m.loses("async operations", why)
 	}
 	for _, f := range m.sorted() {
@@ -187,7 +183,7 @@ func (m *mount) loses(what string, why error) {
 // recovered ends the excuse of an eviction, when nothing of before it is left.
 func (m *mount) recovered() {
 	g := m.guest
-	if g == nil || !g.evicted || m.ses.Conn() == nil || !m.alive() || g.async.queue.Open() > 0 {
+	if g == nil || !g.evicted || m.ses.Conn() == nil || !m.alive() || m.async.queue.Open() > 0 {
 		return
 	}
 	for _, f := range m.files {

@@ -185,7 +185,7 @@ func (f fileOwner) Notes() int {
 	return min(wire.NoteReplicas, int(f.attr.Goal))
 }
 
-// Mirrors, quotas and the caches of names, extended attributes and bytes are not simulated.
+// Mirrors, quotas and the caches of extended attributes and bytes are not simulated.
 
 func (fileOwner) Attempt(bool) uint64                        { return 0 }
 func (fileOwner) Owes() bool                                 { return false }
@@ -194,11 +194,11 @@ func (fileOwner) Composed(m wire.CommitFile) wire.CommitFile { return m }
 func (fileOwner) Committed()                                 {}
 func (fileOwner) Granted(_, _ inode.Rights)                  {}
 func (fileOwner) Recounted()                                 {}
-func (fileOwner) Revoking(*fileproto.Revocation)             {}
 func (fileOwner) Cutting(uint64)                             {}
 
 func (f fileOwner) Forget() {
 	f.layout.Clear()
+	f.target = nil
 	f.setAside()
 }
 

@@ -70,6 +70,12 @@ func (f *file) confirm(r inode.Rights) {
 	if loss.Gone&inode.W != 0 && f.data.Claimed() { // what a Commit in flight tells may come too late
 		f.m.w.truth.doubted(f.m, f.ino)
 	}
+	if loss.Gone&inode.D != 0 {
+		f.dropNames()
+	}
+	if loss.Gone&inode.W != 0 {
+		f.m.async.excuse()
+	}
 	if loss.Invalidate {
 		f.invalidateLater()
 	}

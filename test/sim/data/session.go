@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
@@ -35,7 +36,9 @@ type mount struct {
 	reads  map[string]*lane
 	health *health
 	guest  *guest // nil: it has the cluster key
-	busy   int    // programs that have not ended
+	async  async
+	nameState
+	busy int // programs that have not ended
 }
 
 // request is one call to the master, which is sent again after each reconnect.
@@ -64,12 +67,17 @@ func (h *host) startMount(n int) *mount {
 		m.ses.Tries.Store(old[n].ses.Tries.Load())
 	}
 	if h.w.access != nil && n > 0 {
-		m.guest = &guest{async: newAsync(h.w, n)}
+		m.guest = &guest{}
+	}
+	if m.inactive = dircache.NewInactive(); m.guest != nil || h.w.naming != nil {
+		m.async = newAsync(h.w, n)
 	}
 	h.w.Notef("%s starts; left is session %d", h, m.ses.ID.Load())
 	m.Go(m.run)
-	m.Go(m.background)
-	m.Go(m.health.run)
+	if h.w.naming == nil {
+		m.Go(m.background)
+		m.Go(m.health.run)
+	}
 	return m
 }
 
@@ -194,6 +202,12 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 // attach takes over the answer to a SessionOpen.
 func (m *mount) attach(open *wire.SessionOpen, reply *wire.SessionReply, sent seed.Nanos) reconnect.Outcome {
 	o := m.ses.Opened(reply, nil)
+	if m.connected = m.ses.Mark(); o.Began && m.async.queue != nil {
+		m.async.begin(reply.Session)
+	}
+	if reply.Forked {
+		m.async.numbers = nil
+	}
 	if m.guest != nil {
 		m.ruled(reply, o)
 	}
@@ -217,7 +231,7 @@ func (m *mount) attach(open *wire.SessionOpen, reply *wire.SessionReply, sent se
 		f.confirm(kept[f.ino])
 		// Others may have seen the file without what the mount goes on with. What the answer to a change of
 		// size or time says comes later.
-		writes := !f.dir && !f.making && f.caps.Holds(inode.W) && !f.caps.Shared()
+		writes := m.w.naming == nil && !f.dir && !f.making && f.caps.Holds(inode.W) && !f.caps.Shared()
 		if lapsed && writes && !f.data.Stranded() && f.known && !f.half && f.timing == 0 {
 			m.w.truth.regained(m, &f.attr)
 		}
@@ -231,6 +245,8 @@ func (m *mount) lost() {
 	m.ses.Expire()
 	if g := m.guest; g != nil {
 		g.evicted, g.locks.held = true, nil
+	}
+	if m.async.queue != nil {
 		m.dropAsync()
 	}
 	for _, k := range m.ses.Orphans() {

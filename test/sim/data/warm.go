@@ -4,7 +4,6 @@ import (
 	"io"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/test/sim/seed"
 )
 
@@ -56,17 +55,7 @@ func (m *mount) giveBack() {
 	w := m.w
 	for !w.Calm {
 		w.Sleep(w.Between(0, 2*sessionLease))
-		var files []*fileproto.Inode
-		for _, f := range m.sorted() {
-			files = append(files, &f.proto)
-		}
-		m.proto.Return(files, func(p *fileproto.Inode) fileproto.Verdict {
-			if f := fileOf(p); f.caps.Held() == 0 || w.One(2) {
-				return fileproto.Stay
-			}
-			w.stats.Warm.Returned++
-			return fileproto.GoNotified
-		})
+		m.returnIdle(func() bool { return !w.One(2) })
 		if w.Sleep(w.Between(0, sessionLease/4)); w.One(2) {
 			_ = m.revalidate(w.files) // else each file asks by itself
 		}

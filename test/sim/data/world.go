@@ -54,6 +54,7 @@ type world struct {
 	coding   *coding     // nil: no class has an erasure code
 	sharing  *sharing    // nil: no calls are bounded
 	snapper  *snapper    // nil: it has no read-only snapshots
+	naming   *naming     // nil: programs use files
 
 	after situation // for Stats.Kept
 
@@ -98,6 +99,9 @@ type plan struct {
 	ruinous bool   // disks are damaged, set back and filled: data may be lost, and truth.go does not apply
 	room    uint64 // bytes of a chunkserver's disk; 0: plenty
 
+	names      int  // that a mount may cache; 0: any number
+	cookieless bool // replies to changes have no cookies, as those of 0.5.0
+
 	disabled optim.Set // in all processes, unless the seed varies that
 
 	codingPlan
@@ -117,6 +121,7 @@ type Stats struct {
 	Shared                                                         SharedStats
 	Warm                                                           WarmStats
 	Kept                                                           KeptStats
+	Names                                                          NameStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
 	Disabled                                                       optim.Set // by some process
@@ -219,6 +224,10 @@ func (w *world) start() {
 // newMount starts a mount with its programs.
 func (w *world) newMount(h *host, n int) *mount {
 	m := h.startMount(n)
+	if w.naming != nil {
+		m.startNamers()
+		return m
+	}
 	for range 1 + w.Rng.IntN(2) {
 		if w.coding != nil && w.plan.others == 0 && !w.One(4) {
 			m.Go(m.visitor)
