@@ -24,6 +24,18 @@ func (o *List[T]) Front(e *T) {
 	}
 }
 
+// Back puts an element, which is in none, behind all others.
+func (o *List[T]) Back(e *T) {
+	*o.Of(e) = Links[T]{Newer: o.Oldest}
+	if o.Oldest != nil {
+		o.Of(o.Oldest).Older = e
+	}
+	o.Oldest = e
+	if o.Newest == nil {
+		o.Newest = e
+	}
+}
+
 // Unlink takes an element out, and clears its links: whoever keeps it would else keep its neighbours, and in time theirs.
 func (o *List[T]) Unlink(e *T) {
 	l := o.Of(e)

@@ -221,6 +221,18 @@ func (c *cache) release(f File, s *Stream) {
 	}
 }
 
+// retire has the blocks of a file with an index in first..end go before all others: the kernel has their bytes.
+func (c *cache) retire(f File, first, end int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := first; i < end; i++ {
+		if b := c.files[f][uint64(i)]; b != nil && b.users == 0 && b.aheadOf == nil {
+			c.byUse.Unlink(b)
+			c.byUse.Back(b)
+		}
+	}
+}
+
 // needed says whether a reader can still get any of some blocks, of which the caller has one use each.
 func (c *cache) needed(blocks []*block) bool {
 	c.mu.Lock()

@@ -43,6 +43,9 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
 	records := s.stride.see(off, int64(len(p)), r.mostAhead(s))
 	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
+	if window := min(r.mostAhead(s), runLong); window > 0 && !s.over && rd.readRange(off, window) {
+		through, to, s.upto = false, from, 0
+	}
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
 		m := min(len(p), int(chunk.Size-in))
@@ -225,7 +228,9 @@ func (rd *Read) await(ctx context.Context, w want) error {
 	case <-b.ready:
 	default:
 		caller.Waits(ctx)
-		rd.stream.waited.Add(int64(len(w.dst)))
+		if b.within(w.off) == 0 { // the whole block is late, however small the reads are
+			rd.stream.waited.Add(b.size)
+		}
 		rd.r.cache.awaits(rd.stream, int64(len(w.dst)), 1)
 		defer rd.r.cache.awaits(rd.stream, int64(len(w.dst)), -1)
 		for loaded := false; !loaded; {

@@ -46,7 +46,8 @@ type Stream struct {
 	late  int64 // bytes that were read far behind next since it moved
 	over  bool
 
-	stride stride
+	stride  stride
+	scatter scatter
 
 	// Of what is read ahead; r is nil while there is nothing to release.
 	r      *Reader

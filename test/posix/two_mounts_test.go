@@ -69,6 +69,7 @@ func TestTwoMounts(t *testing.T) {
 		"ListingKeepsTheSize":   testListingKeepsTheSize,
 		"WriteInTheLastPage":    testWriteInTheLastPage,
 		"MappedBesideWriter":    testMappedBesideWriter,
+		"MappedRecords":         testMappedRecords,
 		"StoresAreCutOff":       testStoresAreCutOff,
 		"StoreBesideAppend":     testStoreBesideAppend,
 		"SameDirectory":         testSameDirectory,
