@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -70,7 +71,7 @@ func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*Fi
 	f := n.open(flags)
 	f.unseen = unseen
 	if flags&(syscall.O_ACCMODE|syscall.O_TRUNC) == syscall.O_WRONLY {
-		n.needsW(ctx)
+		c.prefetch.use(ino, prefetch.Change)
 	}
 	n.mu.Unlock()
 	if flags&syscall.O_TRUNC != 0 {

@@ -256,7 +256,8 @@ func (n *node) learnFirstChunk(k *session.Call, loc wire.ChunkLoc) {
 	}
 }
 
-// needsW tells the prefetcher of a change that could be async under W, and waits for a W that is on its way. mu is held.
+// needsW tells the prefetcher of a change that could be async under W, and waits for a file's W if that is on its way.
+// mu is held.
 func (n *node) needsW(ctx context.Context) {
 	switch n.attr.Kind {
 	case inode.File:

@@ -50,17 +50,20 @@ func TestRemovalFollowsDeferred(t *testing.T) {
 func TestRemovalsPassWaitingCreations(t *testing.T) {
 	remove := func(name string) *Op { return &Op{Req: &wire.Remove{}, Names: []Name{{1, name}}, Slow: true} }
 	create := func(name string) *Op { return &Op{Req: &wire.Make{What: inode.File}, Names: []Name{{1, name}}} }
-	ops := []*Op{remove("a"), create("a"), remove("b"), create("b"), create("c"), remove("c"), remove("d")}
+	ops := []*Op{remove("a"), create("a"), remove("b"), create("b"), create("c"), remove("c"), create("c")}
 	q := NewQueue[*Op]()
 	if !slices.Equal(sendAll(q, ops...), []*Op{ops[0], ops[2]}) {
 		t.Fatal("the first two removals, and nothing else, should be in flight")
 	}
 	q.Answer(ops[0])
 	q.Answer(ops[2])
-	if !slices.Equal(sendAll(q), append([]*Op{ops[1]}, ops[3:]...)) {
+	if !slices.Equal(sendAll(q), append([]*Op{ops[1]}, ops[3:6]...)) {
 		t.Error("the other changes have not kept their order")
 	}
 	if !ops[1].WasDeferred() {
 		t.Error("a creation may take back the directory's mtime unnoticed")
+	}
+	if sent := sendAll(q, remove("todo"), remove("more")); len(sent) > 0 {
+		t.Error("a removal that replaces nothing has passed a creation")
 	}
 }

@@ -59,6 +59,11 @@ func (o *Op) State() State { return o.state }
 // unsettled says whether a change whose caller waits must not follow on the same inodes before this one is over.
 func (o *Op) unsettled() bool { return o.Slow || o.Stamp }
 
+func (o *Op) createsFile() bool {
+	m, ok := o.Req.(*wire.Make)
+	return ok && m.What == inode.File
+}
+
 // Change is what a Queue holds: a pointer to a struct that embeds Op.
 type Change interface {
 	comparable
@@ -244,23 +249,22 @@ func (q *Queue[C]) behindDiscard(o *Op) bool {
 	return o.MovesDir && q.Discarding(o.place-1)
 }
 
-// passedMost is how many creations a removal may pass.
+// passedMost is how many creations a removal may pass, and so how many removals may pass a creation.
 const passedMost = 256
 
-// passingRemoval finds a removal that only creations of other files precede in the line, or returns 0. A program that
-// replaces one file after the other would else have one removal in flight at a time, since each creation waits for the
-// removal of its name. The new files are empty until their Commits, which removals do not wait for either.
+// passingRemoval finds the removal of a name that is created again next, if only creations of other files precede it in
+// the line, or returns 0. A program that replaces one file after the other would else have one removal in flight at a
+// time, since each creation waits for the removal of its name.
 func (q *Queue[C]) passingRemoval() int {
-	i := slices.IndexFunc(q.line[:min(len(q.line), passedMost)], func(c C) bool {
-		m, makes := c.Base().Req.(*wire.Make)
-		return !makes || m.What != inode.File
-	})
+	i := slices.IndexFunc(q.line[:min(len(q.line)-1, passedMost)], func(c C) bool { return !c.Base().createsFile() })
 	if i <= 0 {
 		return 0
 	}
-	o := q.line[i].Base()
-	if m, removes := o.Req.(*wire.Remove); !removes || m.Dir || q.blocked(o) ||
-		slices.ContainsFunc(q.line[:i], func(c C) bool { return slices.Equal(c.Base().Names, o.Names) }) {
+	o, next := q.line[i].Base(), q.line[i+1]
+	sameName := func(c C) bool { return slices.Equal(c.Base().Names, o.Names) }
+	m, removes := o.Req.(*wire.Remove)
+	replaces := removes && !m.Dir && next.Base().createsFile() && sameName(next)
+	if !replaces || q.blocked(o) || slices.ContainsFunc(q.line[:i], sameName) {
 		return 0
 	}
 	for _, c := range q.line[:i] {

@@ -109,7 +109,8 @@ func (f *File) Light() bool {
 		return false
 	}
 	bytes, _, weak := f.unwritten()
-	return !weak && (bytes <= lightBytes || bytes <= lightNewBytes && f.baseSize == 0)
+	empty := f.baseSize == 0 && len(f.chunks[0].notes.sent)+len(f.found) == 0
+	return !weak && (bytes <= lightBytes || bytes <= lightNewBytes && empty)
 }
 
 func (w *Chunk) troubled() bool { return w.unsound() || w.recovery.tries > 0 || w.recovery.denied > 0 }
@@ -120,8 +121,8 @@ func (f *File) Outstanding(size uint64) (bytes uint64, healthy bool) {
 	return max(uint64(unwritten), size-min(size, f.baseSize)), !f.stranded && !slices.ContainsFunc(f.chunks, (*Chunk).troubled)
 }
 
-// What a closed file may have unsent, in bytes. A file that is empty for the master stays empty if this host crashes
-// before the Commit, whatever the replicas have accepted. So waiting for them would protect none of its bytes.
+// What a closed file may have unsent, in bytes. A file that is empty for the master and has no notes stays empty if this
+// host crashes before the Commit, whatever the replicas have accepted. So waiting for them would protect no byte.
 const (
 	lightBytes    = 64 << 10
 	lightNewBytes = 512 << 10
