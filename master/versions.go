@@ -54,7 +54,9 @@ func (q *request) addVersions(l *loop, m wire.Message) {
 		add(&m.NewParent, m.NewDirRights)
 	case *wire.CommitReply:
 		for i := range m.Attrs {
-			add(&m.Attrs[i], l.caps.Held(m.Attrs[i].Ino, q.s.id))
+			if a := &m.Attrs[i]; a.Kind == inode.File { // else it may be outside the root of the credential
+				add(a, l.caps.Held(a.Ino, q.s.id))
+			}
 		}
 	}
 }

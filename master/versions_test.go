@@ -88,3 +88,18 @@ func TestKeptPagesEndAtTheRoot(t *testing.T) {
 		guest.fails(&wire.GetAttr{Ino: x.secret.file}, status.Stale)
 	}
 }
+
+// A mount that does not answer the revocation keeps its record, but learns nothing more of the file.
+func TestNoVersionOutsideTheRoot(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest, dir := x.guest(t, wire.CredentialArgs{}), x.keyed.mkdir(x.own.dir, "leaves").Ino
+	x.keyed.must(&wire.Link{Ino: x.secret.file, Parent: dir, Name: "link"}, nil)
+	eventually(t, "the guest has a version", func() bool { return guest.getattr(x.secret.file).Attr.Version != 0 })
+	guest.set(func() { guest.hold = true })
+	x.keyed.must(&wire.Rename{Parent: x.own.dir, Name: "leaves", NewParent: x.secret.dir, NewName: "left"}, nil)
+	var got wire.CommitReply
+	guest.must(&wire.Commit{Files: []wire.CommitFile{{Ino: x.secret.file}}}, &got)
+	if got.Attrs[0] != (inode.Attr{Ino: x.secret.file}) {
+		t.Errorf("the guest learns %+v", got.Attrs[0])
+	}
+}
