@@ -47,6 +47,9 @@ func (m *Manager) Revoke(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rig
 	if keep&inode.W == 0 && m.Shares(id, ino) {
 		keep = 0 // its kernel has pages, though it has no R
 	}
+	if keep&inode.R != 0 && m.isFile(ino) {
+		keep |= inode.D // it keeps its pages, also if another revocation leaves it D for them meanwhile
+	}
 	delete(s.spared, ino)
 	if s.Gone() {
 		m.Seize(id, ino, keep)
