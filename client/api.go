@@ -88,7 +88,7 @@ type Machine = limits.Machine
 // true, so that the kernel forgets it. Its methods are called from goroutines
 // of the client that hold no lock. What they say must have taken effect when they
 // return; they may block for a moment, but not until a request of the same kernel is
-// answered. Data is certain only for open files: see File.KeepCache.
+// answered.
 type Notifier interface {
 	Entry(parent inode.Ino, name string) // the name means something else now
 	Attr(ino inode.Ino)                  // attributes have changed

@@ -21,7 +21,8 @@ type notifierBox struct{ n Notifier }
 // SetNotifier replaces Config.Notify.
 func (c *Client) SetNotifier(n Notifier) { c.notify.Store(&notifierBox{n}) }
 
-// batchNotifier is a Notifier that has Data and Attr for many files that are not open.
+// batchNotifier is a Notifier that has Data and Attr for many files that are not open. Only such a one
+// keeps bytes beyond R, so it has to go by File.KeepCache and MustDropPages at each open.
 type batchNotifier interface {
 	Closed([]inode.Ino)
 	ClosedAttrs([]inode.Ino)
@@ -58,7 +59,7 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 			kept = append(kept, w.Ino)
 		case batches && idle && len(work) > 1:
 			closed = append(closed, w.Ino)
-		case paged && !w.KeepsPages:
+		case paged && (!batches || !w.KeepsPages):
 			t.Data(w.Ino)
 		default:
 			t.Attr(w.Ino)

@@ -113,3 +113,37 @@ func TestReadCacheOutlivesR(t *testing.T) {
 	useAsKernel(t, other, ino, "new")
 	read("new")
 }
+
+// pagedKernel is a toldKernel that may keep pages beyond R, as package fuse does.
+type pagedKernel struct{ *toldKernel }
+
+func (k pagedKernel) Closed(inos []inode.Ino) { k.ClosedAttrs(inos) }
+
+func (k pagedKernel) ClosedAttrs(inos []inode.Ino) {
+	for _, ino := range inos {
+		k.Attr(ino)
+	}
+}
+
+// byteCache is a Notifier that records only Data.
+type byteCache struct{ toldKernel }
+
+func (*byteCache) Entry(inode.Ino, string) {}
+func (*byteCache) Attr(inode.Ino)          {}
+
+// A Notifier with no more than the three methods may show a closed file's bytes without another open.
+func TestPlainNotifierDropsClosedFiles(t *testing.T) {
+	cl := startPatient(t)
+	_, files := makeMany(t, cl, "d", 2)
+	cache := new(byteCache)
+	c, other := cl.connect(func(cfg *Config) { cfg.Notify = cache }), cl.connect(nil)
+	for _, ino := range files {
+		useAsKernel(t, c, ino, "")
+	}
+	if useAsKernel(t, other, files[0], "new"); !cache.has(files[0]) {
+		t.Error("it keeps the bytes of a file that has changed")
+	}
+	if idleUntilEmpty(t, c); !cache.has(files[1]) {
+		t.Error("it keeps bytes without R")
+	}
+}

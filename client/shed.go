@@ -152,6 +152,7 @@ func (c *Client) giveBackSome(list []evictedNode, want func(*node) bool) {
 // includes nodes that hold nothing, of which the master may believe otherwise. It returns what outlives them.
 func (c *Client) giveBack(nodes []*node, want func(*node) bool) (idle []dircache.Kept) {
 	var gone []*node
+	_, keepsBytes := c.notifier().(batchNotifier)
 	c.proto.Return(protosOf(nodes), func(f *fileproto.Inode) fileproto.Verdict {
 		n := nodeOf(f)
 		if !n.mayGo() || !want(n) {
@@ -161,7 +162,7 @@ func (c *Client) giveBack(nodes []*node, want func(*node) bool) (idle []dircache
 		if k, ok := n.kept(); ok {
 			idle = append(idle, k)
 		}
-		if n.lapsed() {
+		if n.lapsed() && keepsBytes {
 			return fileproto.GoQuietly
 		}
 		return fileproto.GoNotified

@@ -51,7 +51,7 @@ func TestIdleCacheGoesBack(t *testing.T) {
 	cl := &cluster{servers.Start(t, servers.Options{Servers: 1, SessionLease: lease, LocalMaster: true, LocalServers: true}), t}
 	dir, files := makeMany(t, cl, "d", 10)
 	kernel := new(toldKernel)
-	c := cl.connect(func(cfg *Config) { cfg.Notify = kernel })
+	c := cl.connect(func(cfg *Config) { cfg.Notify = pagedKernel{kernel} })
 	other := cl.connect(nil)
 	if _, err := other.SetAttr(bg, files[1], wire.SetAttr{Valid: wire.SetSize, Size: 1}); err != nil {
 		t.Fatal(err)
