@@ -35,6 +35,6 @@ var nameMutations = []aimed{
 		" || l.attr(h.Ino).Kind != inode.File", ""}, scenario("TestNamesOfALostHistory")},
 	{mutation{"names-any-version", "kept names come back whatever the directory's version is", "internal/dircache/inactive.go",
 		" && c.version.Matches(v)", ""}, scenario("TestKeptNamesAreOutdated")},
-	{mutation{"names-lost-history", "kept names of a lost history come back", "master/versions.go",
-		"Salt: q.s.forks, ", ""}, scenario("TestNamesOfALostHistory")},
+	{mutation{"names-version-of-creates", "only new names change the version of a directory", "master/state/version.go",
+		"f.add(d.sum, d.next, uint64(n.ctime))", "f.add(d.next)"}, scenario("TestKeptNamesAreOutdated")},
 }
