@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -21,7 +22,7 @@ type kernelPages struct {
 // keepsPages decides for a new File whether the kernel may keep the pages. mu is held.
 func (n *node) keepsPages() bool {
 	p, current := &n.pages, n.known && n.can(inode.R)
-	keep := p.valid && current
+	keep := p.valid && current && n.c.policy.enabled(auth.Read) == nil
 	p.valid = current && n.attr.Extra&inode.NoDataCache == 0
 	p.clean = p.clean && (keep || n.files.first != nil)
 	return keep

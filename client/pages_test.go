@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -145,5 +146,20 @@ func TestPlainNotifierDropsClosedFiles(t *testing.T) {
 	}
 	if idleUntilEmpty(t, c); !cache.has(files[1]) {
 		t.Error("it keeps bytes without R")
+	}
+}
+
+func TestPagesGoWithTheRightToRead(t *testing.T) {
+	cl := startPatient(t)
+	_, files := makeMany(t, cl, "d", 1)
+	cl.load("* / rw,maproot=0")
+	c := cl.keyless(nil)
+	if useAsKernel(t, c, files[0], ""); !useAsKernel(t, c, files[0], "") {
+		t.Fatal("the pages are not kept")
+	}
+	cl.load("* / rw,maproot=0,disable=read")
+	eventually(t, "the mount has the new rule", func() bool { return c.policy.enabled(auth.Read) != nil })
+	if useAsKernel(t, c, files[0], "") || useAsKernel(t, c, files[0], "") {
+		t.Error("programs can still read the cached pages")
 	}
 }

@@ -139,7 +139,7 @@ type Attr struct {
 	Trash  uint32 // seconds that a removed file stays in the trash
 	Gen    uint64 // raised by every change of this inode
 
-	Version Version // of its contents; only in replies to a mount that holds a capability on it
+	Version Version `json:"-"` // of its contents; only in replies to a mount that holds a capability on it
 }
 
 // atimeAge is for how many nanoseconds an access time is new enough.

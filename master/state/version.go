@@ -55,7 +55,7 @@ func (v *Versions) Of(ino inode.Ino) inode.Version {
 	case inode.Symlink:
 		f.add(hashBytes(0, s.blobs.get(n.ext, int(n.size))))
 	}
-	return inode.Version(f)
+	return inode.Version(uint64(f) + mix(^s.head.seed)) // else a mount could undo each step, and learn the seed
 }
 
 // addChunks reports whether the file has a version.
