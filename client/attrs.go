@@ -17,7 +17,9 @@ func (c *Client) GetAttr(ctx context.Context, ino inode.Ino) (Node, error) {
 	n.mu.Lock()
 	if n.askedFor(); !n.known {
 		n.mu.Unlock()
-		c.revalidate(ctx, ino)
+		if _, err := c.revalidate(ctx, ino); err != nil {
+			return Node{}, err
+		}
 		n.mu.Lock()
 	}
 	if n.current() {
@@ -120,9 +122,11 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 
 // Readlink returns the target of a symbolic link.
 func (c *Client) Readlink(ctx context.Context, ino inode.Ino) ([]byte, error) {
-	c.revalidate(ctx, ino)
 	n := c.table.get(ino)
 	defer n.unpin()
+	if err := n.revalidateUnless(ctx, func() bool { return n.target != nil }); err != nil {
+		return nil, err
+	}
 	n.mu.Lock()
 	n.wasRead()
 	c.prefetch.use(ino, prefetch.Target)

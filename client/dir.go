@@ -35,9 +35,12 @@ type Dir struct {
 
 // OpenDir opens a directory.
 func (c *Client) OpenDir(ctx context.Context, ino inode.Ino) (*Dir, error) {
-	c.revalidate(ctx, ino)
 	n := c.table.get(ino)
-	if err := n.enterToOpen(ctx); err != nil {
+	err := n.revalidateUnless(ctx, n.listed)
+	if err == nil {
+		err = n.enterToOpen(ctx)
+	}
+	if err != nil {
 		n.unpin()
 		return nil, err
 	}
@@ -51,6 +54,15 @@ func (c *Client) OpenDir(ctx context.Context, ino inode.Ino) (*Dir, error) {
 		}
 	}
 	return d, nil
+}
+
+// listed reports whether a listing can begin from the cache. mu is held.
+func (n *node) listed() bool {
+	if n.dir == nil || !n.known {
+		return false
+	}
+	_, step := n.dir.names.Next(0)
+	return step != dircache.Ask
 }
 
 // Dir makes a Dir of an inherited File that was one. Its Parent is 0 until it is read.
@@ -101,9 +113,12 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 	if !d.quiet {
 		n.wasRead()
 	}
+	if cookie == 0 && !n.names().BeginsWith(d.page) { // this may follow a rewinddir
+		d.loaded = false
+	}
 	n.mu.Unlock()
 	for {
-		if !d.loaded || d.at != cookie || cookie == 0 && len(d.page) == 0 {
+		if !d.loaded || d.at != cookie {
 			d.loaded, d.page = false, nil
 			if done, err := d.fromCache(ctx, &cookie, each); done || err != nil {
 				return err
@@ -192,11 +207,11 @@ func (d *Dir) readCached(ctx context.Context, cookie uint64, each func(dircache.
 			return step, err
 		}
 		out, ok := d.cachedAttr(e.Ino)
-		if !ok && ctx.Err() == nil && d.c.revalidate(ctx, e.Ino) {
-			continue
-		}
 		if !ok {
-			return dircache.Ask, nil
+			if again, err := d.c.revalidate(ctx, e.Ino); !again {
+				return dircache.Ask, err
+			}
+			continue
 		}
 		if !each(e, out) {
 			return step, nil
@@ -291,12 +306,14 @@ func (d *Dir) install(k *session.Call, req *wire.ReadDir, r *wire.ReadDirReply) 
 
 // fetchAhead is fetch for the prefetcher, which may ask for a page that is cached.
 func (d *Dir) fetchAhead(ctx context.Context, cookie uint64) error {
-	d.c.revalidate(ctx, d.n.ino)
+	if err := d.n.revalidateUnless(ctx, d.n.listed); err != nil {
+		return err
+	}
 	step, err := d.readCached(ctx, cookie, func(e dircache.Entry, out Node) bool {
 		d.page = append(d.page, wire.DirEntry{Name: e.Name, Cookie: e.Cookie, Attr: out.Attr})
 		return len(d.page) < d.ahead.Max
 	})
-	if d.end = step == dircache.End; step != dircache.Ask {
+	if d.end = step == dircache.End; step != dircache.Ask || err != nil {
 		return err
 	}
 	if err = d.fetch(ctx, cookie); err == nil {

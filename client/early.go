@@ -148,7 +148,11 @@ func (e *early) ask(ctx context.Context, a *change) error {
 			return caller.Error(ctx)
 		}
 	}
-	return e.c.ses.Do(ctx, a.Req, a.Reply, a.install)
+	return e.c.ses.Do(ctx, a.Req, a.Reply, func(k *session.Call, err error) {
+		if a.install(k, err); err != nil {
+			e.c.changeFailed(k, a.Names)
+		}
+	})
 }
 
 // Changes that nobody waits for gather until there are gatherMost of them, or for

@@ -20,16 +20,12 @@ func (c *Client) Lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	}
 	p := c.begin(parent)
 	defer p.unpin()
-	out, ok, err := c.cached(ctx, p, name)
-	if !ok && c.revalidate(ctx, parent) {
-		out, ok, err = c.cached(ctx, p, name)
-	}
-	if ok && (err == nil || !c.unlisted(parent, name)) {
+	if out, ok, err := c.cached(ctx, p, name); ok && (err == nil || !c.unlisted(parent, name)) {
 		c.met.entryHits.Inc()
 		return out, err
 	}
 	c.met.entryMiss.Inc()
-	out, err = c.lookup(ctx, parent, name)
+	out, err := c.lookup(ctx, parent, name)
 	if err == nil || errors.Is(err, status.NotFound) {
 		c.prefetch.miss(p, prefetch.Lookup{Dir: parent, Name: name, Ino: out.Attr.Ino})
 	}
@@ -79,7 +75,7 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	writes := p.holdsW()
 	p.mu.Unlock()
 	if !ok {
-		return Node{}, false, nil
+		return c.cachedAfter(ctx, p.ino, p, name)
 	}
 	if ino == 0 {
 		return Node{EntryTTL: ttl}, true, status.NotFound
@@ -92,10 +88,8 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 		if n.unpin(); regained && !c.prefetch.knows(ino) { // it needs the directory's entries to fetch bytes
 			c.prefetch.miss(p, found)
 		}
-	} else if ctx.Err() == nil && c.revalidate(ctx, ino) {
-		return c.cached(ctx, p, name)
 	} else if !writes { // a miss has the neighbours fetched, which have been evicted, too
-		return Node{}, false, nil
+		return c.cachedAfter(ctx, ino, p, name)
 	}
 	c.prefetch.hit(found)
 	out, err = c.GetAttr(ctx, ino)
@@ -104,6 +98,14 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	}
 	out.EntryTTL = ttl
 	return out, true, err
+}
+
+// cachedAfter is cached after the revalidation of an inode that it has missed, if that is inactive.
+func (c *Client) cachedAfter(ctx context.Context, missed inode.Ino, p *node, name string) (Node, bool, error) {
+	if again, err := c.revalidate(ctx, missed); !again {
+		return Node{}, err != nil, err
+	}
+	return c.cached(ctx, p, name)
 }
 
 // installEntry takes over the answer to a Lookup, on the read goroutine.

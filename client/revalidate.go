@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/dircache"
@@ -84,24 +85,25 @@ func (n *node) firstUse() bool {
 	return true
 }
 
-// revalidate reports whether an inode was inactive. Then the caller looks into the cache again. After any failure it
-// finds nothing there, and asks the ordinary way.
-func (c *Client) revalidate(ctx context.Context, ino inode.Ino) bool {
+// revalidate reports whether an inode was inactive. Then the caller looks into the cache again. After a refusal it
+// finds nothing there, and asks the ordinary way. It fails only if the caller has waited long enough.
+func (c *Client) revalidate(ctx context.Context, ino inode.Ino) (bool, error) {
 	most := max(1, min(wire.MaxRevalidate, int(c.table.limit.Load()/listedPart)))
 	if c.cfg.disabled.Has(optim.PrefetchEntries) {
 		most = 1
 	}
 	batch, done := c.table.inactive.begin(ino, most)
 	if done == nil {
-		return false
+		return false, nil
 	}
 	if batch == nil {
 		Waits(ctx)
 		select {
 		case <-done:
+			return true, nil
 		case <-ctx.Done():
+			return false, caller.Error(ctx)
 		}
-		return true
 	}
 	defer c.table.inactive.end(batch, done)
 	req := &wire.Revalidate{Inos: make([]inode.Ino, len(batch))}
@@ -109,14 +111,27 @@ func (c *Client) revalidate(ctx context.Context, ino inode.Ino) bool {
 		req.Inos[i] = batch[i].Ino
 	}
 	var reply wire.RevalidateReply
-	_ = c.ses.Do(c.ses.Requiring(ctx, wire.Release6, status.Unsupported), req, &reply, func(k *session.Call, err error) {
+	err := c.ses.Do(c.ses.Requiring(ctx, wire.Release6, status.Unsupported), req, &reply, func(k *session.Call, err error) {
 		if err == nil && len(reply.Inodes) == len(batch) {
 			for i := range batch {
 				c.installKept(k, batch[i], &reply.Inodes[i])
 			}
 		}
 	})
-	return true
+	if err != nil && (ctx.Err() != nil || status.CodeOf(err) == status.Timeout) {
+		return false, err
+	}
+	return true, nil
+}
+
+// revalidateUnless revalidates the inode unless cached, which runs under mu, finds what the caller needs.
+func (n *node) revalidateUnless(ctx context.Context, cached func() bool) (err error) {
+	n.mu.Lock()
+	found := cached()
+	if n.mu.Unlock(); !found {
+		_, err = n.c.revalidate(ctx, n.ino)
+	}
+	return err
 }
 
 // installKept takes one item of the reply to a wire.Revalidate, on the read goroutine.

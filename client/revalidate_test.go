@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/client/meta"
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -143,5 +145,37 @@ func TestListingIsKeptOverChangesAndSeeks(t *testing.T) {
 			t.Errorf("%s: the cache lists %v, and the master %v", how, got, want)
 		}
 		noError(t, errors.Join(d.Close(), theirs.Close()))
+	}
+}
+
+func TestRewindBeforeTheFirstRead(t *testing.T) {
+	connect, dirs, _ := makeTree(t)
+	c := connect()
+	for i, maker := range []*Client{c, connect()} {
+		d, err := c.OpenDir(bg, dirs[i])
+		noError(t, err)
+		mkdir(t, maker, dirs[i], "new")
+		if got := entriesAfter(t, d, 0); got[0].Name != "new" {
+			t.Errorf("the listing lacks the name that mount %d has made", i)
+		}
+		noError(t, d.Close())
+	}
+}
+
+// The caller of a change has given up, and the directory has a new node when the reply comes.
+func TestLateReplyFindsTheNewNode(t *testing.T) {
+	connect, dirs, _ := makeTree(t)
+	c := connect()
+	old := c.begin(dirs[0])
+	old.unpin()
+	idleOut(t, c)
+	list(t, c, dirs[0])
+	dir := attr(t, c, dirs[0])
+	old.take(&session.Call{}, &change{Op: meta.Op{Req: &wire.Remove{}, Waits: true}}, outcome{attr: &dir, name: "7"}, nil)
+	n := c.begin(dirs[0])
+	defer n.unpin()
+	if found, _ := n.named("7"); found != nil {
+		found.unpin()
+		t.Error("the removed name is still cached")
 	}
 }

@@ -27,6 +27,10 @@ type outcome struct {
 // was pinned for it.
 func (n *node) take(k *session.Call, a *change, r outcome, err error) (out Node) {
 	kind := meta.Kinds[a.Req.Kind()]
+	if a.Waits { // its caller may have given up, and the inode have another node by now
+		n = n.c.table.get(n.ino)
+		defer n.unpin()
+	}
 	n.mu.Lock()
 	if !a.Waits {
 		if kind.Attrs || n.attr.Kind != inode.Dir { // a Link speaks of a directory, too
@@ -74,6 +78,17 @@ func (n *node) takeName(k *session.Call, a *change, r outcome, err error) time.D
 		return n.lend(r.name, r.ino)
 	}
 	return 0
+}
+
+// changeFailed takes an error for a change whose caller waits, on the read goroutine.
+func (c *Client) changeFailed(k *session.Call, names []meta.Name) {
+	for _, at := range names {
+		c.withNode(at.Dir, func(n *node) {
+			if t := c.notifier(); n.dir != nil && n.dir.names.Failed(k.Num(), at.Name) && t != nil {
+				c.spawn(func() { t.Entry(at.Dir, at.Name) })
+			}
+		})
+	}
 }
 
 // begun adds to or takes from the count of early changes that speak of n. mu is held.

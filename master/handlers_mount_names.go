@@ -167,7 +167,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent)}
-		reply.DirRights = l.caps.GrantAlone(c.s.id, m.Parent, m.Want)
+		reply.DirRights = c.dirRights(m.Parent, m.Name, m.Want)
 		reply.Attr, reply.Cookie = l.attr(res.Ino), l.cookie(m.Parent, m.Name)
 		rights := rightsOfMade(m)
 		if l.barriers.MadeBehind(m) || c.s.access().MadeBarred(m) {
@@ -191,6 +191,16 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		return reply
 	})
 	l.begin(c)
+}
+
+// dirRights is what the reply to a change of a name grants on the directory. It lacks D if the change has overtaken that of
+// another mount, which has revoked the name already.
+func (c *change) dirRights(dir inode.Ino, name string, wantW bool) inode.Rights {
+	held := c.loop.caps.GrantAlone(c.s.id, dir, wantW)
+	if c.loop.conflicts.LockedByOthers(pipeline.Name{Dir: dir, Name: name}, c.s.id) {
+		held &^= inode.D
+	}
+	return held
 }
 
 // cookie returns the place of a name in listings, so that the mount that has made it can keep its listing.
@@ -249,7 +259,7 @@ func (l *loop) remove(q *request, m *wire.Remove) {
 		reply := &wire.RemoveReply{Attr: l.last(&res, res.Ino), Orphan: res.Orphan && l.holdsOrphan(c.s, res.Ino), Parent: l.attr(m.Parent)}
 		l.confine.Unlinked(c.s.access(), res.Ino)
 		reply.Rights = l.lostName(c.s, res.Ino)
-		reply.DirRights = l.caps.GrantAlone(c.s.id, m.Parent, m.Want)
+		reply.DirRights = c.dirRights(m.Parent, m.Name, m.Want)
 		return reply
 	})
 	l.begin(c)
@@ -395,8 +405,8 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 			l.confine.Unlinked(c.s.access(), res.Gone)
 			l.lostName(c.s, res.Gone)
 		}
-		reply.DirRights = l.caps.GrantAlone(c.s.id, m.Parent, m.Want)
-		reply.NewDirRights = l.caps.GrantAlone(c.s.id, m.NewParent, m.Want)
+		reply.DirRights = c.dirRights(m.Parent, m.Name, m.Want)
+		reply.NewDirRights = c.dirRights(m.NewParent, m.NewName, m.Want)
 		return reply
 	})
 	l.begin(c)
@@ -419,7 +429,7 @@ func (l *loop) link(q *request, m *wire.Link) {
 		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.admitMove(c, 0, m.Parent)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
-		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: l.caps.Holds(m.Parent, c.s.id)}
+		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: c.dirRights(m.Parent, m.Name, false)}
 		reply.Attr, reply.Cookie = l.attr(res.Ino), l.cookie(m.Parent, m.Name)
 		reply.Rights = l.caps.Grant(c.s.id, res.Ino, inode.R)
 		return reply

@@ -123,3 +123,29 @@ func TestInactiveIsBounded(t *testing.T) {
 		t.Errorf("the target is lost, or valid at another version")
 	}
 }
+
+type reconnectedHost struct{ roomyHost }
+
+func (reconnectedHost) Connected() uint64 { return 10 }
+
+func TestChangesWithAnUncertainResult(t *testing.T) {
+	for what, change := range map[string]func(*Dir){
+		"a resent change has failed": func(d *Dir) { d.Failed(9, "x") },
+		"a master of 0.5.0 answers with D after a revocation": func(d *Dir) {
+			d.Queue("x", 5)
+			d.Revoke("x")
+			d.Install(11, Changed(Entry{Name: "x", Ino: 5}, &inode.Attr{}, inode.D, true))
+		},
+	} {
+		held := &caps.State{}
+		held.Own(inode.D)
+		d := New(reconnectedHost{}, held)
+		if d.Install(11, Empty(&inode.Attr{}, inode.D)); d.Failed(11, "x") || !d.Means("x", 0) {
+			t.Fatal("an ordinary refusal has cost the name")
+		}
+		change(&d)
+		if ino, known := d.Lookup("x"); known {
+			t.Errorf("%s, and the name is cached as %d", what, ino)
+		}
+	}
+}

@@ -97,11 +97,11 @@ func (d *Dir) change(r Reply, good, resent bool) bool {
 	e := r.entry
 	good = good && !resent && d.hasRoom(e.Name)
 	if r.kind == ofAsync {
-		if q := d.dequeue(e.Name); !q.doubted { // D has covered the name all the time, and the kernel may have it
-			good = true
-			if q.ops == 0 {
-				e.Ino = q.ino // a repeated reply may lack it
-			}
+		// Either D has covered the name all the time, and the kernel may have it. Or the operation may have overtaken
+		// another mount's change, which will not revoke the name again.
+		q := d.dequeue(e.Name)
+		if good = !q.doubted; q.ops == 0 {
+			e.Ino = q.ino // a repeated reply may lack it
 		}
 	}
 	if !good {
@@ -115,9 +115,19 @@ func (d *Dir) change(r Reply, good, resent bool) bool {
 	return true
 }
 
+// Failed takes an error for a synchronous change of a name, and reports whether the name is forgotten. The master may refuse
+// to repeat the reply to a change that it has executed.
+func (d *Dir) Failed(call uint64, name string) bool {
+	resent := call < d.host.Connected()
+	if resent {
+		d.Revoke(name)
+	}
+	return resent
+}
+
 // restore takes back kept names that are valid, unless it needs none. Those that the mount has learned since stay.
 func (d *Dir) restore(kept layer) bool {
-	if d.complete && kept.listing == nil || d.host.Crowded() {
+	if d.complete && (d.listing != nil || !kept.complete) || d.host.Crowded() {
 		return false
 	}
 	learned := d.names

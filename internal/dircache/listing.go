@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"sort"
+
+	"github.com/varvefs/varve/wire"
 )
 
 // Step is what a reader of a directory has to do next.
@@ -33,6 +35,18 @@ func (d *Dir) Next(cookie uint64) (Entry, Step) {
 		return Entry{}, End
 	}
 	return Entry{}, Ask
+}
+
+// BeginsWith reports whether the first page of an earlier listing has entries, and is known to be current.
+func (d *Dir) BeginsWith(page []wire.DirEntry) bool {
+	cookie := uint64(0)
+	for i := range page {
+		e, _ := d.Next(cookie)
+		if cookie = page[i].Cookie; e != (Entry{page[i].Name, page[i].Attr.Ino, cookie}) {
+			return false
+		}
+	}
+	return len(page) > 0
 }
 
 // start is the position before the first entry. Cookies go down from there.

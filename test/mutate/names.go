@@ -31,6 +31,8 @@ var nameMutations = []aimed{
 		"master/internal/grants/revoke.go", "r.Keep&^inode.D)", "r.Keep)"}, scenario("TestRevokedNameOfASilentMount")},
 	{mutation{"names-revocation-ended", "a change goes on when a mount that has missed its revocation reconnects",
 		"master/internal/grants/claims.go", " || m.table.RevokingNames(id)", ""}, scenario("TestRevokedNameAcrossConnections")},
+	{mutation{"names-overtaking-cached", "a mount caches its change of a name that another mount is about to change",
+		"master/handlers_mount_names.go", "held &^= inode.D", "held &^= 0"}, scenario("TestChangeOvertakesARemoval")},
 	{mutation{"names-w-of-lost-history", "a directory under W keeps the names of a lost history", "master/versions.go",
 		" || l.attr(h.Ino).Kind != inode.File", ""}, scenario("TestNamesOfALostHistory")},
 	{mutation{"names-any-version", "kept names come back whatever the directory's version is", "internal/dircache/inactive.go",

@@ -263,7 +263,11 @@ func (m *mount) answered(o *operation, k *request, err error) {
 		switch dir, name := m.file(o.Names[i].Dir), o.Names[i].Name; {
 		case err == nil:
 			dir.changed(k, name, r, !o.Waits)
-		case !o.Waits:
+		case o.Waits:
+			if dir.names.Failed(k.Num, name) {
+				delete(dir.lent, name)
+			}
+		default:
 			dir.dropNames()
 			dir.names.Refused(name)
 			dir.known = false

@@ -194,7 +194,9 @@ func (m *mount) returnIdle(idle func() bool) {
 		m.w.stats.Warm.Returned++
 		return fileproto.GoNotified
 	})
-	m.inactive.Add(kept, 60)
+	if !m.host.lacks.Has(wire.Release6) {
+		m.inactive.Add(kept, 60)
+	}
 }
 
 // revalidate regains a batch of inodes, if this one is inactive.
@@ -368,9 +370,9 @@ func (f *file) changed(k *request, name string, r outcome, async bool) {
 	w := f.m.w
 	f.proto.Grant(k.Num, r.rights, inode.W)
 	f.proto.Learn(r.dir)
-	if w.plan.cookieless {
-		r.cookie = 0
-	}
+	w.countIf(f.m.host.lacks != 0, oldChanges)
+	_, known := f.names.Lookup(name)
+	w.countIf(async && !known && f.proto.Can(inode.D), doubtedReplies)
 	w.countIf(k.Num < f.m.connected, resentChanges)
 	w.countIf(!f.m.alive() && f.caps.May(inode.D), changesWithoutLease)
 	f.install(k, dircache.Changed(dircache.Entry{Name: name, Ino: r.ino, Cookie: r.cookie}, r.dir, r.rights, async))

@@ -276,3 +276,29 @@ func TestRevokedNameAcrossConnections(t *testing.T) {
 		w.require(a.m.alive() && w.cuts[toMount] && a.m.ses.Conn() == nil, "the mount waits for the reply within its lease")
 	})
 }
+
+// The holder of W makes a name while another mount's removal of it waits for W. The removal has revoked the name before.
+func TestChangeOvertakesARemoval(t *testing.T) {
+	for _, async := range []bool{true, false} {
+		playDirectory(t, func(w *world, a, b *file) {
+			a.run(func() { a.claim() })
+			w.plan.log = 50 * seed.Ms
+			w.mounts[0].async.leaving = true // the queue stays, and with it W
+			a.run(func() { a.symlink(map[bool]string{true: "n3", false: "n4"}[async], true) })
+			b.m.Go(func() { b.unlink("n3", false) })
+			w.passUntil("W is being revoked", func() bool { return a.caps.Revoking(inode.W) })
+			if !async {
+				o := &operation{Op: meta.Op{Reply: &wire.EntryReply{}, Names: []meta.Name{a.at("n3")}, Waits: true}}
+				o.Req = &wire.Make{Parent: a.ino, Name: "n3", What: inode.FIFO}
+				a.run(func() {
+					w.must("mknod", a.m.do(o.Req, o.Reply, func(k *request, err error) { a.m.answered(o, k, err) }))
+				})
+			}
+			a.m.async.leaving = false
+			a.m.sendAsync(0)
+			w.passWhile(func() bool { return len(a.m.async.open)+len(b.m.async.open) > 0 })
+			_, exists := w.truth.st.Lookup(a.ino, "n3")
+			w.require(!exists && a.proto.Can(inode.D), "the removal has come last, and has left D")
+		})
+	}
+}

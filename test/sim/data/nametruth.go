@@ -70,6 +70,9 @@ func (f *file) checkNext(cookie uint64, got dircache.Entry) {
 func (f *file) checkAttr() {
 	w := f.m.w
 	want, exists := w.truth.st.Attr(f.ino)
+	if !f.making && !w.truth.born[f.ino] {
+		w.Failf("%s has cached inode %d of a lost history", f.m.host, f.ino)
+	}
 	if !exists || f.making || f.owning > 0 {
 		return
 	}
@@ -112,6 +115,8 @@ func (f *file) auditNames() {
 		if e, step = f.names.Next(cookie); step == dircache.Show || step == dircache.End {
 			f.checkNext(cookie, e)
 		}
-		cookie = e.Cookie
+		if cookie = e.Cookie; !slices.Contains(fewNames, e.Name) {
+			break // only padding follows
+		}
 	}
 }

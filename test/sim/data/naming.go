@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/dircache"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/test/sim/disk"
 	"github.com/varvefs/varve/test/sim/seed"
@@ -44,6 +45,8 @@ const (
 	continuedAtMaster
 	outdatedEntries
 	nameFilters
+	doubtedReplies
+	oldChanges
 	collisions
 	nameWaits
 	resentChanges
@@ -67,6 +70,7 @@ var namePaths = [kindsOfNamePath]string{
 	namesOutdated: "directories not regained", targetsRegained: "targets regained",
 	regainedAfterFailover: "directories regained after a failover", restores: "backups restored",
 	judgedAfterRestore: "directories revalidated after a restore", nameFilters: "name filters",
+	doubtedReplies: "async operations on revoked names", oldChanges: "changes by the protocol of 0.5.0",
 }
 
 // NameStats counts how often a run has taken each path.
@@ -96,7 +100,8 @@ func RunWithNames(n uint64, trace io.Writer) (Stats, error) {
 		p.masters, p.mounts, p.files = pick(w, []int{1, 1, 1, 3}), 1+w.Rng.IntN(3), 1+w.Rng.IntN(3)
 		p.length, p.pause = w.Between(4000*seed.Ms, 8000*seed.Ms), w.Between(400*seed.Ms, 3000*seed.Ms)
 		p.hiccup, p.log = pick(w, []int{30, 300, math.MaxInt}), pick(w, []seed.Nanos{0, seed.Ms, 10 * seed.Ms})
-		p.names, p.cookieless = pick(w, []int{0, 0, 0, 5}), w.One(8)
+		p.names, p.oldMount = pick(w, []int{0, 0, 0, 5}), w.Seed%3 != 0 && w.One(3) // it would not notice a restore
+		p.padding = pick(w, []int{0, 0, 0, 300})
 	}, func(w *world) {
 		for _, m := range w.mounts {
 			m.startNamers()
@@ -128,6 +133,9 @@ func playNames(n uint64, trace io.Writer, draw, script func(*world)) (Stats, err
 		for i := range w.plan.mounts {
 			w.mounts = append(w.mounts, w.newHost(fmt.Sprint("mount ", i+1)).startMount(i))
 		}
+		if w.plan.oldMount {
+			w.mounts[len(w.mounts)-1].host.lacks = wire.Release6
+		}
 		w.mounts[0].Go(w.mounts[0].makeDirs)
 		w.passWhile(func() bool { return len(w.files) < w.plan.files })
 		script(w)
@@ -158,8 +166,27 @@ func (w *world) passWhile(busy func() bool) {
 func (m *mount) makeDirs() {
 	for i := range m.w.plan.files {
 		var reply wire.EntryReply
-		m.w.must("mkdir", m.do(&wire.Make{Parent: inode.Root, Name: fmt.Sprint(i), What: inode.Dir, Mode: 0o777}, &reply, nil))
+		req, padded := &wire.Make{Parent: inode.Root, Name: fmt.Sprint(i), What: inode.Dir, Mode: 0o777}, i == 0 && m.w.plan.padding > 0
+		m.w.must("mkdir", m.do(req, &reply, func(k *request, err error) {
+			if err == nil && !padded {
+				m.seen(k, reply.Rights, &reply.Attr)
+				m.directory(reply.Attr.Ino).install(k, dircache.Empty(&reply.Attr, reply.Rights))
+			}
+		}))
+		if padded {
+			m.pad(reply.Attr.Ino)
+		}
 		m.w.files = append(m.w.files, reply.Attr.Ino)
+	}
+}
+
+func (m *mount) pad(dir inode.Ino) {
+	var last *request
+	for i := range m.w.plan.padding {
+		last = m.start(&wire.Make{Parent: dir, Name: fmt.Sprint(i), What: inode.FIFO}, &wire.EntryReply{}, nil)
+	}
+	for !last.over {
+		last.done.Wait(m.w.Run)
 	}
 }
 
@@ -245,7 +272,9 @@ func (w *world) crowd() {
 		m.busy++
 		m.Go(func() {
 			for range 60 {
-				if dir, name := m.directory(w.files[0]), pick(w, fewNames); dir.find(name) == 0 {
+				if dir, name := m.directory(w.files[0]), pick(w, fewNames); w.One(8) {
+					dir.unlink(name, false)
+				} else if dir.find(name) == 0 {
 					dir.symlink(name, true)
 				} else {
 					dir.unlink(name, true)
@@ -278,6 +307,10 @@ func (m *mount) useNames(home inode.Ino, change bool) {
 	if w.One(6) {
 		m.Go(func() { dir.fetchSeries(other.Name) })
 	}
+	if change && w.One(4) { // as the library may, without a lookup
+		pick(w, []func(string, bool){dir.symlink, dir.unlink})(at.Name, false)
+		return
+	}
 	ino := dir.find(at.Name)
 	if ino != 0 {
 		m.file(ino).lstat()
@@ -297,6 +330,9 @@ func (m *mount) useNames(home inode.Ino, change bool) {
 		m.file(other.Dir).link(other.Name, ino)
 	default:
 		m.file(ino).chown(w.Rng.Uint32N(1000))
+	}
+	if rival := pick(w, w.mounts); rival != m && dir.names.Queued(at.Name) {
+		rival.Go(func() { rival.directory(at.Dir).unlink(at.Name, false) })
 	}
 }
 

@@ -27,7 +27,8 @@ type truth struct {
 	index uint64 // of the last entry applied
 	shown uint64 // of the last one that a leader has applied: nobody can know of those that only standbys have
 	files map[inode.Ino]*content
-	taken *content // what the snapshot has that is being made
+	born  map[inode.Ino]bool // all inodes that this history has made
+	taken *content           // what the snapshot has that is being made
 
 	// The entries at which the version of a leased chunk was last raised, and at which a drain has last ended.
 	failed  map[chunk.ID]uint64
@@ -70,6 +71,7 @@ type change struct {
 func (t *truth) begin(w *world) {
 	*t = truth{
 		w: w, st: state.New(0), files: map[inode.Ino]*content{}, failed: map[chunk.ID]uint64{}, drained: map[chunk.Server]uint64{},
+		born: map[inode.Ino]bool{},
 	}
 }
 
@@ -114,6 +116,7 @@ func (t *truth) apply(e *state.Entry) {
 	}
 	switch op := e.Op.(type) {
 	case *state.Make:
+		t.born[res.Ino] = true
 		if op.What == inode.File && op.Ino == 0 { // else its mount has answered before
 			t.made(res.Ino, t.attr(res.Ino).Mtime)
 		}

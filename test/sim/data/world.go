@@ -99,8 +99,9 @@ type plan struct {
 	ruinous bool   // disks are damaged, set back and filled: data may be lost, and truth.go does not apply
 	room    uint64 // bytes of a chunkserver's disk; 0: plenty
 
-	names      int  // that a mount may cache; 0: any number
-	cookieless bool // replies to changes have no cookies, as those of 0.5.0
+	names    int  // that a mount may cache; 0: any number
+	padding  int  // further names in the first directory, so that a contended one keeps D
+	oldMount bool // the last mount speaks the protocol of 0.5.0
 
 	disabled optim.Set // in all processes, unless the seed varies that
 
