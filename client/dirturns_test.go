@@ -27,10 +27,9 @@ func makeExclusive(c *Client, name string) error {
 	return f.Close()
 }
 
-// The master grants turns only while they raise the rate of changes, and pauses them ever longer in a directory where
-// they have not. So each attempt has a new directory.
+// The master pauses time slices in a directory where they have fallen behind. So each attempt has a new directory.
 func TestMountsTakeTurnsInADirectory(t *testing.T) {
-	cluster := newCluster(t, 2, false) // not beside other tests: turns need four changes of a mount in 100 ms
+	cluster := newCluster(t, 2, false) // not beside other tests: slices need a change every 100 ms
 	maker, attempts := cluster.connect(nil), 0
 	var unasked [3]atomic.Int64
 	eventually(t, "each mount has made names in a turn without a request", func() bool {
@@ -38,8 +37,9 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 		name := fmt.Sprint(attempts)
 		mkdir(t, maker, maker.Root(), name)
 		noError(t, maker.early.drain(bg))
-		var clients []*Client
-		for range len(unasked) {
+		file := cluster.credential(wire.CredentialArgs{Name: "c" + name, Path: new("/" + name)})
+		clients := []*Client{cluster.connect(func(cfg *Config) { cfg.Masters, cfg.Key, cfg.Credential = nil, nil, file })}
+		for range len(unasked) - 1 {
 			clients = append(clients, cluster.connect(func(cfg *Config) { cfg.Path = "/" + name }))
 		}
 		return fillInTurns(t, clients, unasked[:]) || t.Failed()

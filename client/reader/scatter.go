@@ -33,6 +33,9 @@ func (s *scatter) see(off, n int64) (begins bool) {
 	if off < max(s.seq.from-rangeSlack, s.seq.to-seqSlack) || off > s.seq.to+rangeSlack {
 		if s.probes++; s.seq.to-s.seq.from >= blockSize && s.got >= blockSize {
 			s.lengths, s.read = [2]int64{s.got, s.lengths[0]}, s.read+s.got
+			if s.seq.from >= s.last.from && s.seq.from < s.last.to+blockSize { // ranges that adjoin are a stream
+				s.lengths[0] = 0
+			}
 			s.unordered = s.unordered || s.seq.from < s.last.from
 			s.last, s.probes, s.got, begins = s.seq, 0, 0, true
 		}

@@ -37,6 +37,17 @@ func TestScatteredReadsFetchWhatTheyUse(t *testing.T) {
 	}
 }
 
+func TestRangesInOrderAreAStream(t *testing.T) {
+	var s scatter
+	for place := range int64(20) {
+		for _, fault := range []int64{0, 7, 1, 2, 3, 4, 5, 6} {
+			if s.see(place<<21+fault*faultBytes, faultBytes) || s.expected(runLong) {
+				t.Fatalf("range %d holds the stream's read-ahead back", place)
+			}
+		}
+	}
+}
+
 func TestScatterBoundsItsWaste(t *testing.T) {
 	const size, spare = 4 << 30, 64 << 20
 	var s scatter
