@@ -134,6 +134,16 @@ func (q *request) forConfine() confine.Request {
 	return confine.Request{Message: q.m, Scope: q.row.confined, Inodes: q.inodes, Reads: q.allowed&readOnly != 0}
 }
 
+// mayList reports whether the session's rule would allow a wire.ReadDir.
+func (s *session) mayList(dir inode.Ino) bool {
+	if !s.confined() {
+		return true
+	}
+	m, scope := &wire.ReadDir{Ino: dir}, confine.OfReadDir
+	inodes, err := s.access().Admit(scope, m)
+	return err == nil && s.access().Check(confine.Request{Message: m, Scope: scope, Inodes: inodes, Reads: true}) == nil
+}
+
 // check refuses a request that the rule of its session or a mirror does not allow now.
 func (q *request) check() error {
 	if q.s.confined() {

@@ -93,3 +93,22 @@ func TestEnrolNamesNoOtherInode(t *testing.T) {
 	mt.must(&wire.SessionOpen{}, &mt.session)
 	mt.fails(&wire.GetAttr{Ino: x.secret.dir}, status.Stale)
 }
+
+// A name filter goes only to a mount that may list the directory.
+func TestNameFilterNeedsTheRightToList(t *testing.T) {
+	x, limits := newTwoSides(t, nil), auth.NoLimits
+	limits.Disabled = auth.Readdir
+	loadExport(t, x.m, exports.Line{Limits: limits})
+	exported := dialConfined(t, x.m, new(auth.NewKey()))
+	exported.must(&wire.Enrol{}, &wire.WhoReply{})
+	exported.must(&wire.SessionOpen{}, &exported.session)
+	mapped := newHolder(t, x.m, "/", wire.CredentialArgs{Mapping: &wire.Mapping{Who: wire.MapAll, Uid: 77, Gid: 77}}).mount(x.m)
+	var box wire.EntryReply
+	quotaMount(t, x.m).must(&wire.Make{Parent: inode.Root, Name: "box", What: inode.Dir, Mode: 0o733}, &box)
+	onLoop(x.m, func(l *loop) {
+		may := func(mt *mount, dir inode.Ino) bool { return l.sessions[mt.session.Session].mayList(dir) }
+		if open, drop, off := may(mapped, inode.Root), may(mapped, box.Attr.Ino), may(exported, inode.Root); !open || drop || off {
+			t.Errorf("a readable directory: %v, a drop box: %v, with readdir disabled: %v", open, drop, off)
+		}
+	})
+}

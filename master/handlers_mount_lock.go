@@ -77,7 +77,8 @@ func (l *loop) lockRequest(q *request, m *wire.Lock) locks.Request {
 // expireTurn has an unlock in a session's turn carried out if the session stays away.
 func (l *loop) expireTurn(id uint64) {
 	if left := l.turns.Expire(id, l.nanos()); left > 0 {
-		host{l}.After(time.Duration(left), func() { l.turns.Expire(id, l.nanos()) })
+		due := l.nanos() + left // the loop may have read its clock just before the timer fires
+		host{l}.After(time.Duration(left), func() { l.turns.Expire(id, max(l.nanos(), due)) })
 	}
 }
 

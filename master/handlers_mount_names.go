@@ -67,11 +67,10 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 }
 
 // filterNames spares a mount the lookups of the names that it makes in its time slice.
-// It shows no more than a listing, which a mirror may not have, and which hides names in the trash.
+// It shows no more than a listing, which a credential may not allow, and which hides names in the trash.
 func (l *loop) filterNames(q *request, dir *inode.Attr) wire.NameFilter {
-	hidden := q.s.access().Mirror() || dir.Flags&inode.Trashed != 0
-	if hidden || dir.Size > wire.MaxFiltered || !q.conn.Has(wire.Release5) ||
-		l.conflicts.MarkedByOthers(dir.Ino, q.s.id) || !l.caps.FirstMisses(q.s.id, dir.Ino) {
+	if dir.Flags&inode.Trashed != 0 || dir.Size > wire.MaxFiltered || !q.conn.Has(wire.Release5) ||
+		l.conflicts.MarkedByOthers(dir.Ino, q.s.id) || !l.caps.FirstMisses(q.s.id, dir.Ino) || !q.s.mayList(dir.Ino) {
 		return nil
 	}
 	filter := wire.NewNameFilter(int(dir.Size))
