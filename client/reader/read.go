@@ -38,13 +38,14 @@ type want struct {
 // must last until the Read is done.
 func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	size := int64(f.Size())
+	s = s.pick(off, int64(len(p)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
 	records := s.stride.see(off, int64(len(p)), r.mostAhead(s))
 	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
 	if window := min(r.mostAhead(s), runLong); window > 0 && !s.over && rd.readRange(off, window) {
-		through, to, s.upto = false, from, 0
+		through, to, s.upto = s.scatter.noted[off-off%blockSize], from, 0 // an evicted block is fetched again
 	}
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)

@@ -14,6 +14,7 @@ func TestScatteredReadsFetchWhatTheyUse(t *testing.T) {
 		sent, foreseen int   // percent of what was read: at most, at least
 	}{
 		"records": {[]int{20, 3, 28, 9, 15, 24, 6}, []int{0}, 100, 0},
+		"split":   {[]int{20, 3, 28, 9, 15, 24, 6}, []int{0, 1, 2}, 100, 0},
 		"a share": {[]int{1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 23, 25, 27, 29, 31}, []int{0, 1, 2, 3}, 140, 90},
 		"tensors": {rand.New(rand.NewPCG(1, 2)).Perm(32), []int{0, 7, 1, 2, 3, 4, 5, 6}, 105, 95},
 	} {
@@ -34,6 +35,22 @@ func TestScatteredReadsFetchWhatTheyUse(t *testing.T) {
 		if 100*sent > c.sent*reads*faultBytes || 100*hits < c.foreseen*reads {
 			t.Errorf("%s: %d KiB were fetched for %d; %d of %d reads were foreseen", name, sent>>10, reads*faultBytes>>10, hits, reads)
 		}
+	}
+}
+
+func TestInterleavedStreams(t *testing.T) {
+	const streams, reads = 4, 40
+	r, f, at := hardDisks(t)
+	s, p := new(Stream), make([]byte, faultBytes)
+	for i := range streams * reads {
+		off := i%streams<<24 + i/streams*faultBytes
+		r.readIn(t, f, s, p, off)
+		same(t, p, at[0].data[off:][:faultBytes])
+	}
+	s.Close()
+	eventually(t, "the file is unpinned", func() bool { return f.pins.Load() == 0 })
+	if hits := r.met.cacheHits.Get(); hits < streams*(reads-8) || r.met.ahead.Get() == 0 {
+		t.Errorf("%d of %d reads were foreseen", hits, streams*reads)
 	}
 }
 

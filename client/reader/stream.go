@@ -46,13 +46,19 @@ type Stream struct {
 	late  int64 // bytes that were read far behind next since it moved
 	over  bool
 
-	stride  stride
-	scatter scatter
+	stride    stride
+	*patterns // nil before the first read
 
 	// Of what is read ahead; r is nil while there is nothing to release.
 	r      *Reader
 	f      File
 	survey *survey // of the last chunk that the window has reached
+}
+
+// patterns is the part of a Stream that would keep that type from being comparable.
+type patterns struct {
+	scatter scatter
+	tracks  []track // the latest first
 }
 
 // see notes a read and tells whether it goes through blocks, and the range
@@ -80,6 +86,9 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 		s.next, s.late = end, 0
 	}
 	if s.got += n; s.run == 0 || s.run < 3 && n < startsFrom || s.strided() {
+		return false, 0, 0
+	}
+	if s.first > 0 && n >= blockSize/8 && s.got <= blockSize { // the kernel may have split one random read
 		return false, 0, 0
 	}
 	if s.run < 2 {
@@ -155,5 +164,8 @@ func (s *Stream) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.restart(0)
+	if s.patterns != nil {
+		s.keepTracks(0)
+	}
 	s.over = true
 }
