@@ -41,3 +41,18 @@ func TestChunkserversComeBackDuringGrace(t *testing.T) {
 	}
 	waits(t, "a change of names", a.start(&wire.Make{Parent: inode.Root, Name: "g", What: inode.File}, &wire.EntryReply{}))
 }
+
+// The grace time ends before the end of the session is logged. Meanwhile its files must not show a size without its notes.
+func TestMissingWriterIsClosedInGrace(t *testing.T) {
+	t.Parallel()
+	cfg := patientConfig(t)
+	m, _ := cluster(t, cfg, 2)
+	ino, _ := newMount(t, m).create("f")
+	onLoop(nextLeader(t, m, cfg), func(l *loop) {
+		waited := l.inGrace()
+		l.closeSession(l.ordered[0], "evicted", nil)
+		if !waited || l.inGrace() || !l.chunks.Recovery.Unread(ino) {
+			t.Errorf("grace before: %t, after: %t; notes are awaited: %t", waited, l.inGrace(), l.chunks.Recovery.Unread(ino))
+		}
+	})
+}

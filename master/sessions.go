@@ -344,6 +344,9 @@ func (l *loop) sessionClose(q *request, _ *wire.SessionClose) {
 
 // closeSession takes all rights from a session and logs its end.
 func (l *loop) closeSession(s *session, why string, done func(error)) {
+	if s.state == sessionReturning && l.inGrace() { // requests go on before its end is logged, and must wait for its notes
+		l.caps.Inherit(s.id, false)
+	}
 	s.state = sessionClosing
 	l.caps.DropUnlisted(s.id)
 	l.caps.SeizeRevoked(s.id)
