@@ -29,7 +29,10 @@ func (s *Stream) pick(off, n int64) *Stream {
 	if s.over || n < startsFrom {
 		return s
 	}
-	i := slices.IndexFunc(s.tracks, func(k track) bool { return max(off-k.next, k.next-off) <= rangeSlack })
+	i := slices.IndexFunc(s.tracks, func(k track) bool {
+		gap := max(off-k.next, k.next-off)
+		return gap <= rangeSlack || k.stream != nil && gap <= seqSlack // as Stream.see has it
+	})
 	var k track
 	if i >= 0 {
 		k = s.tracks[i]

@@ -56,8 +56,12 @@ func TestInterleavedStreams(t *testing.T) {
 
 func TestRangesInOrderAreAStream(t *testing.T) {
 	var s scatter
+	var file Stream
 	for place := range int64(20) {
 		for _, fault := range []int64{0, 7, 1, 2, 3, 4, 5, 6} {
+			if file.pick(place<<21+fault*faultBytes, faultBytes) == &file && place > resumedAfter {
+				t.Fatalf("a read of range %d is parted from its stream", place)
+			}
 			if s.see(place<<21+fault*faultBytes, faultBytes) || s.expected(runLong) {
 				t.Fatalf("range %d holds the stream's read-ahead back", place)
 			}
