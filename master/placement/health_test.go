@@ -31,3 +31,18 @@ func TestHealth(t *testing.T) {
 		}
 	}
 }
+
+// A chunkserver's list of copies may overtake its report of the damage.
+func TestDamageIsCountedOnce(t *testing.T) {
+	now := 100 * second
+	p := keptCluster(now)
+	copied(p, &now, 1)
+	want, _ := p.view.Chunk(1)
+	for range 2 {
+		p.Report(now, 1, []Copy{{Chunk: 1, Version: want.Version, Damaged: true}}, false)
+		p.Damaged(1, []chunk.ID{1})
+	}
+	if n := p.Stats().Damaged; n != 1 {
+		t.Errorf("%d damaged copies are counted", n)
+	}
+}

@@ -44,7 +44,9 @@ func (p *Placement) reported(now int64, server int, c Copy) {
 		p.Healing().appeared(s, c.Chunk, server)
 	}
 	if c.Damaged && current && !(known && p.Healing().Incomplete(c.Chunk)) {
-		st = Damaged
+		if st = Damaged; k < 0 || p.table.copyAt(s, k).state() != Damaged {
+			p.damaged++
+		}
 	} else if known {
 		now := p.table.copyAt(s, k).state()
 		if now != Valid || st == Valid || w.Leased && c.Version != 0 { // at 0 its disk was set back
