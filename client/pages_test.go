@@ -159,7 +159,7 @@ func TestPagesGoWithTheRightToRead(t *testing.T) {
 	}
 	cl.load("* / rw,maproot=0,disable=read")
 	eventually(t, "the mount has the new rule", func() bool { return c.policy.enabled(auth.Read) != nil })
-	if useAsKernel(t, c, files[0], "") || useAsKernel(t, c, files[0], "") {
+	if useAsKernel(t, c, files[0], "") {
 		t.Error("programs can still read the cached pages")
 	}
 }

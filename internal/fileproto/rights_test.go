@@ -41,6 +41,7 @@ func (s *stub) Wake()                     {}
 func (s *stub) Presence() Presence        { return Presence{} }
 func (s *stub) Granted(_, _ inode.Rights) {}
 func (s *stub) Learned(bool)              {}
+func (s *stub) Outdated()                 {}
 func (s *stub) Now() int64                { return s.now }
 func (s *stub) Alive() bool               { return !s.lapsed }
 func (s *stub) Num() uint64               { return 1 }

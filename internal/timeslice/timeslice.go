@@ -8,7 +8,7 @@ package timeslice
 const (
 	// IdleLeast is the shortest pause that ends a slice.
 	IdleLeast int64 = 1e6
-	idleShare       = 16 // a long slice tolerates this fraction of its length instead
+	idleShare int64 = 16 // a long slice tolerates this fraction of its length instead
 
 	shortest, longest int64 = 5e6, 250e6
 	noticed           int64 = 40e6 // beyond this wait a slice grows more slowly
