@@ -10,7 +10,7 @@ import (
 
 // testMappedRecords: for a small record of a mapping the kernel asks for little more.
 func testMappedRecords(t *testing.T, p pair) {
-	const size, records, most = 64 << 20, 4, 256 << 10
+	const size, records, most = 64 << 20, 4, 512 << 10
 	a, b := p.at("set")
 	must(t, open(t, a, os.O_CREATE|os.O_WRONLY).Truncate(size))
 	m, err := unix.Mmap(int(open(t, b, os.O_RDONLY).Fd()), 0, size, unix.PROT_READ, unix.MAP_SHARED)

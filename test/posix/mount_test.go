@@ -87,7 +87,7 @@ func TestMountPointStates(t *testing.T) {
 	}
 	bdi := fmt.Sprintf("/sys/class/bdi/0:%d/read_ahead_kb", unix.Minor(stat(t, m.Dir).Dev))
 	if kib, err := os.ReadFile(bdi); err == nil {
-		want(t, "read-ahead, KiB", strings.TrimSpace(string(kib)), "256")
+		want(t, "read-ahead, KiB", strings.TrimSpace(string(kib)), "512")
 	}
 	err = fuse.CheckMountpoint(m.Dir, fuse.DefaultOptions())
 	if err == nil || !strings.Contains(err.Error(), "busy") {

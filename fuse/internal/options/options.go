@@ -66,7 +66,7 @@ type Options struct {
 
 // Bounds and defaults of the numbers.
 const (
-	defaultReadAheadKB   = 256 // also what a fault in a mapping reads; the mount itself reads further ahead
+	defaultReadAheadKB   = 512 // also what a fault in a mapping reads; the mount itself reads further ahead
 	DefaultMaxBackground = 256
 	maxBackground        = 65535
 	defaultSpinUS        = 50
