@@ -76,7 +76,7 @@ func (n *node) bury() { n.proto.Bury() }
 // reportLeft fails the writes that a buried file has not delivered, if it may exist outside the root of a credential.
 // mu is held.
 func (n *node) reportLeft() {
-	if n.c.Rule() == nil || n.orphan || n.inTrash() || !n.data.Undelivered() && !n.data.Stranded() {
+	if n.c.Rule() == nil || n.orphan || n.inTrash() || n.data.Secured() || !n.data.Undelivered() && !n.data.Stranded() {
 		return
 	}
 	err := status.Errorf(status.Stale, "inode %d was removed, or moved out of the credential's directory", n.ino)

@@ -110,6 +110,8 @@ func (d *fileData) effect(e *writeback.Effect) {
 			n.c.closeErr.CompareAndSwap(nil, &err)
 		}
 		d.invalidate()
+	case writeback.Withdrawn:
+		d.invalidate()
 	case writeback.Refused:
 		if n.c.servers.Get(e.Replica).Complains() {
 			log.Warn("chunkserver does not take writes", "addr", e.Replica.Addr, "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)

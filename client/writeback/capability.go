@@ -50,7 +50,7 @@ func (w *Chunk) leaveBehind() {
 
 // LostLock notes, behind LostW, that an advisory lock on the file was lost. Stranded data is given up: the next holder
 // of the lock may have read the file without it.
-func (f *File) LostLock() { f.unlocked = f.stranded }
+func (f *File) LostLock() { f.unlocked = f.stranded && !f.Secured() }
 
 // Stranded says whether W was lost with unwritten data, which can only be written when it comes back.
 func (f *File) Stranded() bool { return f.stranded }
@@ -86,10 +86,7 @@ func (f *File) Survives(loc wire.ChunkLoc) bool {
 // the chunks of Left are.
 func (f *File) RegainedW(size uint64, mtime int64, there bool) (kept bool) {
 	why := ""
-	explains := func(n wire.Note) bool { // a Commit sets both; of a note the master takes what says more
-		return n.Size == size && n.Mtime == mtime || max(n.Size, f.baseSize) == size && max(n.Mtime, f.baseTime) == mtime
-	}
-	if slices.ContainsFunc(f.found, explains) { // it is this mount that has changed it
+	if slices.ContainsFunc(f.found, f.explains(size, mtime)) { // it is this mount that has changed it
 		f.knows(size, mtime)
 	}
 	switch {
@@ -109,6 +106,13 @@ func (f *File) RegainedW(size uint64, mtime int64, there bool) (kept bool) {
 		f.knows(size, mtime)
 	}
 	return why == ""
+}
+
+// explains returns a test of whether a note or a Commit of this mount has given the master this size and mtime.
+func (f *File) explains(size uint64, mtime int64) func(wire.Note) bool {
+	return func(n wire.Note) bool { // a Commit sets both; of a note the master takes what says more
+		return n.Size == size && n.Mtime == mtime || max(n.Size, f.baseSize) == size && max(n.Mtime, f.baseTime) == mtime
+	}
 }
 
 // DeniedW gives stranded data up, since the master will not grant W again.
@@ -139,6 +143,11 @@ func (f *File) forfeit(why string) {
 			w.fail(err)
 		}
 	}
+	f.forgetUncommitted()
+}
+
+// forgetUncommitted leaves nothing for a Commit to tell, and nothing to send again.
+func (f *File) forgetUncommitted() {
 	f.forgetNews()
 	f.stopRetaining()
 	f.exposed, f.reach = false, 0

@@ -24,6 +24,7 @@ type commit struct {
 	kill     bool
 	sets     uint32
 	intents  []int
+	secures  uint64 // File.Changes, if it covers them all; else 0
 }
 
 // leaseIdle is how long a chunk of an open file keeps its lease without a write.
@@ -111,6 +112,9 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 			}
 		}
 		f.commit.intents, f.intents = append(f.commit.intents, f.intents...), nil
+		if f.news == none && f.Durable(f.stamp) {
+			f.commit.secures = f.Changes()
+		}
 	}
 	return useful
 }
@@ -125,7 +129,9 @@ func (f *File) Committed(now int64, m *wire.CommitFile, err error) {
 	for _, e := range m.Ended {
 		f.ended(e, err == nil)
 	}
-	if err != nil {
+	if err == nil {
+		f.Secure(f.commit.secures)
+	} else {
 		for _, p := range m.Filled {
 			f.MayHole(now, uint64(p.Index)*chunk.Size)
 		}
@@ -212,6 +218,7 @@ func (f *File) Changed(now int64, grown bool) {
 	if f.news == none && !f.kill && f.sets == 0 {
 		f.since = now
 	}
+	f.touches++
 	f.news = max(f.news, times)
 	if grown {
 		f.news = size

@@ -25,5 +25,6 @@
 //
 // When the capability W is lost the leases go with it, and what is not told is stranded: it is written
 // after all if W comes back before anybody else has changed the file (LostW, RegainedW). For that,
-// durable bytes that no Commit has covered are retained (retain.go).
+// durable bytes that no Commit has covered are retained (retain.go). A file whose changes were all synced loses
+// nothing if another mount has changed it (secured.go).
 package writeback

@@ -23,6 +23,7 @@ const (
 	Harden                 // Chunk has a run: what Chunk.Accepted returns is to be made durable
 	Uncoded                // for the log: Chunk, and the file for a while, is written as copies, because of Err
 	Invalidate             // a write has failed: caches above the file may hold bytes, size or times that it does not have
+	Withdrawn              // as Invalidate, but nothing is lost: the file was stranded and Secured
 )
 
 // Effect is begun before the lock of the file is let go.

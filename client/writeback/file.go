@@ -75,6 +75,8 @@ type File struct {
 	layout  *layout.Cache // see SetLayout
 	stamp   uint64        // of the last write
 	synced  uint64        // stamp at the last Sync
+	touches uint64        // counts the calls of Changed
+	secured uint64        // the Changes that a sync or a Commit has covered
 	singly  uint8         // how many Syncs in a row came after one write each
 	stream  stream
 	streams streams

@@ -35,9 +35,12 @@ func covers(have, want *wire.Note) bool { return have.Size >= want.Size && have.
 
 // plain says whether size and time of writing are all that the master has to learn, and the time was not set:
 // it may have gone back behind what a Commit has told.
-func (f *File) plain() bool {
+func (f *File) plain() bool { return !f.stranded && !f.hasSets() && !f.untold() }
+
+// hasSets reports whether attributes that were set or cleared here wait for a Commit, or for its answer.
+func (f *File) hasSets() bool {
 	sets, kill := f.Local()
-	return !f.stranded && !kill && sets == 0 && len(f.intents)+len(f.commit.intents) == 0 && !f.untold()
+	return kill || sets != 0 || len(f.intents)+len(f.commit.intents) > 0
 }
 
 // kept says whether all replicas of a chunk keep what the file is.

@@ -40,8 +40,7 @@ func (f *Inode) regain() {
 	case Gone(err):
 		f.Bury()
 	case Forbidden(err): // it was made immutable meanwhile, or the rule of the credential has changed
-		d.DeniedW(err)
-		*f.known = false // a reader may have kept the size and time of what is given up
+		f.denied(err)
 	case err != nil:
 		f.m.Log.Info("waiting for the capability to write", "inode", uint64(f.ino), "err", err)
 		f.sleep(life, errorBackoff)
@@ -60,6 +59,20 @@ func (f *Inode) regain() {
 	}
 }
 
+// denied ends the stranding of a file that may no longer be written. That is a loss, unless the master has all of it.
+func (f *Inode) denied(refusal error) {
+	d, losses := f.data, f.data.Losses()
+	var reply wire.AttrReply
+	answered := d.Secured() && f.call(f.m.Life, &wire.GetAttr{Ino: f.ino}, &reply, nil) == nil
+	if !d.Stranded() || losses != d.Losses() || f.m.ended() {
+		return
+	}
+	if !answered || !d.Resign(f.attr, &reply.Attr) {
+		d.DeniedW(refusal)
+	}
+	*f.known = false // a reader may have kept the size and time of what is given up
+}
+
 // regained decides about stranded data, and reports whether it is written. A sharer has not seen all that others had
 // written before it lost W, so the master says whether the file has changed since.
 func (f *Inode) regained(reply *wire.AttrReply, there bool) bool {
@@ -68,7 +81,7 @@ func (f *Inode) regained(reply *wire.AttrReply, there bool) bool {
 	if shared {
 		f.data.Base(a.Size, a.Mtime)
 	}
-	kept := f.data.RegainedW(a.Size, a.Mtime, there)
+	kept := !f.data.Supersede(f.attr, a) && f.data.RegainedW(a.Size, a.Mtime, there)
 	if kept && shared { // a backup may have read the file with the mtime of a later write
 		*f.attr = merged(*f.attr, a)
 		f.attr.Mtime = max(f.attr.Mtime, a.Mtime+1)

@@ -127,6 +127,9 @@ func (f *Inode) learn(a *inode.Attr) {
 	*f.known, *attr = true, *a
 	attr.Version = 0 // local changes would outdate it
 	if d := f.data; d != nil {
+		if !shown && !f.holdsW() && f.share == nil { // a reader may come before regain, which alone can judge a sharer
+			d.Supersede(&local, a)
+		}
 		if shown && f.caps.Shared() || !d.Learn(a.Size, a.Mtime, shown) {
 			if attr.Size, attr.Mtime = local.Size, local.Mtime; d.Stranded() && !f.caps.Shared() {
 				attr.Size = max(local.Size, a.Size) // a former sharer has had only a lower bound

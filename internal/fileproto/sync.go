@@ -35,7 +35,7 @@ func (f *Inode) fsyncOnce(ctx context.Context, datasync bool) error {
 
 	// 3. Piggyback size and mtime on the last write. Where that is impossible and only mtime has changed, commit it in
 	// parallel with the next two steps.
-	current, stamp := f.Is(), d.Stamp()
+	current, stamp, changes := f.Is(), d.Stamp(), d.Changes()
 	var times *timesCommit
 	if piggybacked := d.SyncLast(current, f.NoteCopies()); !piggybacked && !datasync {
 		times = f.startTimesCommit()
@@ -70,6 +70,7 @@ func (f *Inode) fsyncOnce(ctx context.Context, datasync bool) error {
 	case d.Young() && !f.m.Host.Alive():
 		return cmp.Or[error](f.renew(ctx), errSessionInDoubt)
 	}
+	d.Secure(changes)
 	return nil
 }
 

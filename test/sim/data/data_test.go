@@ -102,6 +102,7 @@ func (s *Stats) add(o *Stats) {
 	s.Drains, s.Removed = s.Drains+o.Drains, s.Removed+o.Removed
 	s.Classes, s.Trimmed = s.Classes+o.Classes, s.Trimmed+o.Trimmed
 	s.Recoveries, s.Copies, s.Resent, s.Lost, s.Regained = s.Recoveries+o.Recoveries, s.Copies+o.Copies, s.Resent+o.Resent, s.Lost+o.Lost, s.Regained+o.Regained
+	s.Withdrawn += o.Withdrawn
 	s.Noted, s.Snapshots, s.Restored = s.Noted+o.Noted, s.Snapshots+o.Snapshots, s.Restored+o.Restored
 	s.Kills, s.PowerCuts, s.Blackouts, s.Pauses, s.Cuts = s.Kills+o.Kills, s.PowerCuts+o.PowerCuts, s.Blackouts+o.Blackouts, s.Pauses+o.Pauses, s.Cuts+o.Cuts
 	s.Sick, s.Left, s.Refills = s.Sick+o.Sick, s.Left+o.Left, s.Refills+o.Refills

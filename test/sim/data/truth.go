@@ -321,6 +321,13 @@ func (t *truth) forfeited(m *mount, ino inode.Ino) {
 	}
 }
 
+// withdrew is told that a mount neither writes what was in doubt nor reports a loss. So readers must find all of it.
+func (t *truth) withdrew(m *mount, ino inode.Ino) {
+	f := t.files[ino]
+	f.given = f.given || f.last == m
+	f.settle(func(c *change) bool { return c.by == m && !c.given })
+}
+
 // cutFailed is told that a program has got an error from a truncation. The mount has dropped what it had not sent, and
 // goes on with the rest.
 func (t *truth) cutFailed(m *mount, ino inode.Ino) {

@@ -112,6 +112,8 @@ type plan struct {
 type Stats struct {
 	Ops, Reads, Errors, Doubts, Recalls, Recoveries, Copies, Resent, Lost, Regained, Noted, Snapshots, Restored int
 
+	Withdrawn int // stranded files that had nothing to lose
+
 	Batched                                                        int // of the Copies
 	Kills, PowerCuts, Blackouts, Pauses, Cuts, Sick, Left, Refills int
 	Drains, Removed, Classes                                       int // Classes: changes of them

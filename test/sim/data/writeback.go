@@ -63,6 +63,11 @@ func (f *file) effect(e *writeback.Effect) {
 		if e.Err != f.forfeit && !w.plan.ruinous { // mounts have all the patience here, and disks keep what they have
 			w.Failf("%s: file %d: what was written is given up: %v", f.m.host, f.ino, e.Err)
 		}
+	case writeback.Withdrawn:
+		w.Notef("%s: file %d: all that was stranded is secured", f.m.host, f.ino)
+		w.truth.withdrew(f.m, f.ino)
+		w.stats.Withdrawn++
+		f.invalidateLater()
 	case writeback.Invalidate:
 		f.invalidateLater()
 	}
