@@ -100,7 +100,7 @@ func (f *Inode) stillThere() (bool, error) {
 			return false, err
 		}
 		if len(reply.Chunks) == 0 || reply.Chunks[0].Chunk == 0 || !f.data.Survives(reply.Chunks[0]) {
-			f.m.Log.Warn("a chunk went with its lease", "inode", uint64(f.ino), "chunk", left[index].String())
+			f.m.Log.Info("a chunk went with its lease", "inode", uint64(f.ino), "chunk", left[index].String())
 			return false, nil
 		}
 	}
