@@ -135,6 +135,9 @@ func (p *prefetcher) decide(event func(now int64) prefetch.Batch) {
 	for files := range slices.Chunk(b.Read, wire.MaxFirstChunks) {
 		p.spawn(func() { c.fetchFiles(c.ctx, files) })
 	}
+	if len(b.Locate) > 0 {
+		p.spawn(func() { unpinAll(c.locateFiles(c.ctx, b.Locate)) })
+	}
 	for _, ino := range b.Write {
 		p.spawn(func() { c.fetchW(c.ctx, ino) })
 	}
@@ -207,8 +210,8 @@ func (n *node) unopened() bool {
 		n.opens == 0 && !n.holdsW() && !n.dead
 }
 
-// fetchFiles locates the first chunks of files with one request, and reads the small ones into the cache.
-func (c *Client) fetchFiles(ctx context.Context, files []inode.Ino) {
+// locateFiles locates the first chunks of files with one request. It returns the nodes that exist, pinned.
+func (c *Client) locateFiles(ctx context.Context, files []inode.Ino) []*node {
 	var nodes, unknown []*node
 	var req wire.FirstChunks
 	for _, ino := range files {
@@ -224,7 +227,6 @@ func (c *Client) fetchFiles(ctx context.Context, files []inode.Ino) {
 		}
 		n.mu.Unlock()
 	}
-	defer unpinAll(nodes)
 	if len(unknown) > 0 {
 		var reply wire.LayoutReply
 		_ = c.ses.Do(c.ses.Requiring(ctx, wire.Release6, status.Unsupported), &req, &reply, func(k *session.Call, err error) {
@@ -235,6 +237,13 @@ func (c *Client) fetchFiles(ctx context.Context, files []inode.Ino) {
 			}
 		})
 	}
+	return nodes
+}
+
+// fetchFiles locates files, and reads the small ones into the cache.
+func (c *Client) fetchFiles(ctx context.Context, files []inode.Ino) {
+	nodes := c.locateFiles(ctx, files)
+	defer unpinAll(nodes)
 	var batch reader.Prefetch
 	for _, n := range nodes {
 		n.mu.Lock()

@@ -38,7 +38,8 @@ const (
 	fileCost = 1 << 10 // the bytes that a file counts for beside its data
 	pageCost = 4       // the entries that a request counts for
 
-	namesFrom = 3 // changed directories that show a walk; a single rename changes two
+	locateMost = 16 // files for each that was missed
+	namesFrom  = 3  // changed directories that show a walk; a single rename changes two
 )
 
 // Limits bound a Policy.
@@ -52,6 +53,10 @@ type Batch struct {
 	Pages []Page      // Policy.Fetched must follow for each
 	Read  []inode.Ino // files whose first chunk to locate, and to read if they are small
 	Write []inode.Ino // files and directories on which to ask for W
+
+	// Locate has files whose first chunk only to locate. A program that reads in no order misses many files, and then
+	// waits for one round trip instead of two.
+	Locate []inode.Ino
 
 	Xattrs, Targets []inode.Ino
 }
@@ -155,7 +160,11 @@ func (p *Policy) Read(now int64, ino inode.Ino, n int) Batch {
 		p.unread += at.dir.unread
 	}
 	p.unread, at.dir.unread = p.unread-e.bytes(), at.dir.unread-e.bytes()
-	return p.use(now, at, Bytes, fresh+fileCost)
+	b := p.use(now, at, Bytes, fresh+fileCost)
+	if e.earns.has(Bytes) && !e.fetched.has(Bytes) && at.dir.votes.order() == anyOrder && p.windows[Bytes].most > 0 {
+		b.Locate = at.dir.unlocated(int(min(fresh/fileCost, locateMost)))
+	}
+	return b
 }
 
 // Use notes that a program has the need Change, Unlink, Xattrs or Target of an inode.

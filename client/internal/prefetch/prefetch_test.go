@@ -320,6 +320,26 @@ func TestLargeShuffledSetIsLeftAlone(t *testing.T) {
 	}
 }
 
+func TestShuffledFilesAreLocated(t *testing.T) {
+	const files = 10000
+	m, located, waits := newMount(1), map[inode.Ino]bool{}, 0
+	m.Limit(Limits{Hints: usual.Hints, Window: [needs]int64{Bytes: 100 * fileSize}})
+	for i, e := range m.shuffled(m.list(m.grow(files, 0, 0))) {
+		if !located[e.Attr.Ino] {
+			waits++
+		}
+		for _, ino := range m.Read(m.now, e.Attr.Ino, fileSize).Locate {
+			if located[ino] || i < files/100 {
+				t.Fatalf("after %d reads, file %d is located again or too soon", i, ino)
+			}
+			located[ino] = true
+		}
+	}
+	if waits > files/8 {
+		t.Errorf("%d of %d reads wait for the location", waits, files)
+	}
+}
+
 func TestSeriesFetchesOnlyItsNames(t *testing.T) {
 	m := newMount(1)
 	dir := m.grow(3000, 0, 0)

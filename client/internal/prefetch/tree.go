@@ -63,6 +63,7 @@ type dir struct {
 	whole   bool    // a listing has ended
 	byName  nameOrder
 	ahead   int   // entries that were fetched ahead and not yet used
+	located int   // entries that unlocated has passed, from the first on
 	unread  int64 // bytes of small files
 
 	entered needSet // with which programs have been in it or below it
@@ -80,6 +81,16 @@ type dir struct {
 const denseFrom = 16
 
 func (d *dir) dense(need Need) bool { return int(d.used[need]-1)*denseFrom >= len(d.entries)-2 }
+
+// unlocated returns the next few files that were neither read nor fetched.
+func (d *dir) unlocated(most int) (files []inode.Ino) {
+	for ; d.located < len(d.entries) && len(files) < most; d.located++ {
+		if e := &d.entries[d.located]; e.cost(Bytes) > 0 {
+			files = append(files, e.ino)
+		}
+	}
+	return files
+}
 
 // walked reports whether a program works through the directory.
 func (d *dir) walked() bool { return d.listed || d.dense(Entries) }
@@ -168,7 +179,7 @@ func (p *Policy) clear(d *dir) {
 	if p.size -= len(d.entries); d.used[Bytes] > 0 {
 		p.unread -= d.unread
 	}
-	d.entries, d.byName, d.unread, d.ahead, d.used = nil, nameOrder{}, 0, 0, [needs]int32{}
+	d.entries, d.byName, d.unread, d.ahead, d.located, d.used = nil, nameOrder{}, 0, 0, 0, [needs]int32{}
 }
 
 // enter notes a use of a directory. The first one for each need takes over the order and the needs that the program has
