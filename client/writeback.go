@@ -111,6 +111,7 @@ func (d *fileData) effect(e *writeback.Effect) {
 		}
 		d.invalidate()
 	case writeback.Withdrawn:
+		log.Info("a synced file was changed elsewhere while this mount was cut off", "inode", uint64(n.ino))
 		d.invalidate()
 	case writeback.Refused:
 		if n.c.servers.Get(e.Replica).Complains() {

@@ -25,13 +25,13 @@ func (f *File) Secured() bool {
 // whether it did. The caller then replaces the local attributes with the master's.
 //
 // A master that has lost synced writes shows an earlier state of this mount: the mtime of an older note, or the ctime of
-// a backup. That is left to RegainedW, which reports it.
+// a backup. That is left to RegainedW, which reports it, unless a later change of another mount hides it.
 func (f *File) Supersede(local, master *inode.Attr) bool {
 	if !f.mayWithdraw() {
 		return false
 	}
 	written := master.Mtime > local.Mtime && master.Mtime != f.baseTime
-	backdated := master.Mtime < f.baseTime && master.Ctime >= local.Ctime
+	backdated := master.Mtime < f.baseTime && master.Ctime >= local.Ctime && master.Size >= local.Size
 	if !written && !backdated || slices.ContainsFunc(f.found, f.explains(master.Size, master.Mtime)) {
 		return false
 	}
