@@ -207,7 +207,7 @@ func (p *Policy) use(now int64, at place, need Need, amount int64) Batch {
 	e.earns.add(need)
 	p.windows[need].use(now, amount, hit)
 	p.needed(at.dir, need)
-	return p.after(now, at, need, hit, 1)
+	return p.after(now, at, need, hit, 1+int(amount/horizonBytes))
 }
 
 // after goes on from an access that counts for so many entries. After a hit it waits for further ones, so that
@@ -219,7 +219,7 @@ func (p *Policy) after(now int64, at place, need Need, hit bool, count int) (b B
 	if !hit {
 		p.hits = 0
 	} else {
-		const largest = 16
+		const largest = horizon / 8
 		batch := min(p.hits/4+1, largest)
 		if p.hits += count; p.hits%batch >= count {
 			return b

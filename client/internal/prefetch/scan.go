@@ -8,7 +8,7 @@ const (
 	horizonBytes = 16 << 10
 	// ownFiles is how many entries of the program's directory come before any subdirectory, since many programs take
 	// the files first.
-	ownFiles = 32
+	ownFiles = horizon / 4
 	// shuffledMost is how many windows of unread data a program may have before it that reads in no order. Of a larger
 	// set, what is fetched would be evicted before its turn.
 	shuffledMost = 4
