@@ -167,7 +167,7 @@ func (r *Reader) loadRun(u *run) {
 		r.loadEach(u, u.blocks)
 		return
 	}
-	order := r.rankRun(&loc, off)
+	order := r.rankRun(&loc, u.stream, off)
 	if u.disk != nil {
 		prefer(order, r.cfg.Servers.Get(u.disk.at))
 	}

@@ -172,7 +172,7 @@ func (r *Reader) sumsFor(s *Stream, loc, part *wire.ChunkLoc) *sumsTable {
 	if !made {
 		return table
 	}
-	t := r.newAttempt(part, s, r.rankRun(part, at), at, n)
+	t := r.newAttempt(part, s, r.rankRun(part, s, at), at, n)
 	t.part = true
 	t.askNext()
 	ok := r.cfg.Go(func() {

@@ -1,7 +1,9 @@
 package reader
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/servers"
@@ -19,6 +21,15 @@ func affinity(id chunk.ID, server chunk.Server) uint64 {
 	h := (uint64(id)/neighbours*0x9e3779b97f4a7c15 ^ uint64(server)) * 0xbf58476d1ce4e5b9
 	return (h ^ h>>29) * 0x94d049bb133111eb
 }
+
+// byAffinity compares replicas so that the highest affinity comes first.
+func byAffinity(id chunk.ID, a, b wire.Replica) int {
+	return cmp.Compare(affinity(id, b.Server), affinity(id, a.Server))
+}
+
+// turnOf counts the pieces of a chunk for which its replicas take turns, in the order of their affinity. So all mounts
+// ask the same replica for the byte at off, in streams and at random, and only one chunkserver caches it.
+func turnOf(off uint32) uint32 { return off / runLong }
 
 // distance is how far the i-th replica is from this mount.
 func distance(loc *wire.ChunkLoc, i int) int {
@@ -39,16 +50,20 @@ func (r *Reader) rank(loc *wire.ChunkLoc, part uint32) []*servers.Server {
 }
 
 // rankRun is rank for a stream. It stays on a replica for a run, and its own blocks are no reason to change.
-func (r *Reader) rankRun(loc *wire.ChunkLoc, off uint32) []*servers.Server {
+// SSDs have no cache to agree on, and take shorter turns.
+func (r *Reader) rankRun(loc *wire.ChunkLoc, s *Stream, off uint32) []*servers.Server {
+	if s != nil && s.hdd.Load() {
+		return r.rankBy(loc, turnOf(off), 4*runShort)
+	}
 	return r.rankBy(loc, off/runShort, 4*runShort)
 }
 
 // rankFor is rankRun for the bytes at off of a stream, and rank if s is nil.
 func (r *Reader) rankFor(loc *wire.ChunkLoc, s *Stream, off uint32) []*servers.Server {
 	if s == nil {
-		return r.rank(loc, off/blockSize)
+		return r.rank(loc, turnOf(off))
 	}
-	return r.rankRun(loc, off)
+	return r.rankRun(loc, s, off)
 }
 
 // rankBy is rank where much is so many bytes.
@@ -89,18 +104,15 @@ func nextDistance(loc *wire.ChunkLoc, d int) int {
 
 // appendAt appends the replicas at a distance, beginning with the one whose turn it is for a part of the chunk.
 func (r *Reader) appendAt(order []*servers.Server, loc *wire.ChunkLoc, d int, part uint32) []*servers.Server {
-	group, start := make([]int, 0, 16), 0
-	for i, at := range loc.Replicas {
-		if distance(loc, i) != d {
-			continue
-		}
-		group = append(group, i)
-		if affinity(loc.Chunk, at.Server) > affinity(loc.Chunk, loc.Replicas[group[start]].Server) {
-			start = len(group) - 1
+	group := make([]int, 0, 16)
+	for i := range loc.Replicas {
+		if distance(loc, i) == d {
+			group = append(group, i)
 		}
 	}
+	slices.SortFunc(group, func(a, b int) int { return byAffinity(loc.Chunk, loc.Replicas[a], loc.Replicas[b]) })
 	for i := range group {
-		order = append(order, r.cfg.Servers.Get(loc.Replicas[group[(start+int(part)+i)%len(group)]]))
+		order = append(order, r.cfg.Servers.Get(loc.Replicas[group[(int(part)+i)%len(group)]]))
 	}
 	return order
 }

@@ -55,7 +55,7 @@ func TestFarReplicaOnlyInNeed(t *testing.T) {
 		r, f, at := atDistances(t, 2, 1)
 		f.loc.Chunk = id * neighbours
 		for part := range uint32(3) {
-			if first := r.rankRun(&f.loc, part*runShort)[0]; first.Addr() != f.loc.Replicas[1].Addr {
+			if first := r.rankRun(&f.loc, nil, part*runShort)[0]; first.Addr() != f.loc.Replicas[1].Addr {
 				t.Fatalf("run %d of chunk %v is read from the far replica", part, f.loc.Chunk)
 			}
 		}
@@ -75,7 +75,8 @@ func TestFarDiskOnlyInNeed(t *testing.T) {
 	s.surveyed(v, 1, disks, far)
 	add := func(want ...chunk.Server) {
 		t.Helper()
-		s.add([]*run{{survey: v, blocks: slices.Repeat([]*block{{}}, 8)}})
+		b := &block{index: uint64(len(want)) * runLong / blockSize}
+		s.add([]*run{{survey: v, blocks: slices.Repeat([]*block{b}, 8)}})
 		if !slices.Equal(started, want) {
 			t.Fatalf("runs on the chunkservers %v, want %v", started, want)
 		}
@@ -86,4 +87,41 @@ func TestFarDiskOnlyInNeed(t *testing.T) {
 	v.disks[0].overtaken.Store(1)
 	v.disks[1].overtaken.Store(1)
 	add(3, 2, 1)
+}
+
+// TestMountsAgree: streams and random reads ask the same replica for a byte, however the master lists the replicas.
+// A run goes elsewhere only while that disk is busy.
+func TestMountsAgree(t *testing.T) {
+	r, f, _ := atDistances(t, 1, 1, 1)
+	now := int64(1)
+	for off := uint32(0); off < chunk.Size; off += runShort {
+		agreed := r.rank(&f.loc, turnOf(off))[0]
+		slices.Reverse(f.loc.Replicas)
+		s := scheduler{start: func(*run) {}, now: func() int64 { return now }, disks: map[diskID]*diskQueue{}}
+		v, stream := &survey{}, new(Stream)
+		disks, far, _ := r.disksOf(&f.loc, stream)
+		s.surveyed(v, f.loc.Chunk, disks, far)
+		await := func(of *Stream) *run {
+			u := &run{survey: v, stream: of, blocks: slices.Repeat([]*block{{index: uint64(off / blockSize)}}, 8)}
+			s.add([]*run{u})
+			s.hurry(u.blocks[0])
+			return u
+		}
+		d := await(stream).disk
+		if r.cfg.Servers.Get(d.at) != agreed || r.rankRun(&f.loc, stream, off)[0] != agreed {
+			t.Fatalf("at %d a stream asks another replica than a random read", off)
+		}
+		next := await(stream)
+		if next.disk != nil {
+			t.Fatal("a stream leaves a disk that is busy with that stream alone")
+		}
+		if other := await(new(Stream)).disk; other == nil || other == d {
+			t.Fatal("a program waits for another stream while a replica is idle")
+		}
+		now += int64(runPatience)
+		s.done(d)
+		if s.hurry(next.blocks[0]); next.disk == nil || next.disk == d {
+			t.Fatal("a program waits for a slow disk while a replica is idle")
+		}
+	}
 }

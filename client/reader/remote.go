@@ -45,7 +45,7 @@ func (rd *Read) Remote() *Remote {
 		return nil
 	}
 	q := &Remote{where: loc, dst: w.dst}
-	order := rd.r.rank(&q.where, off/blockSize)
+	order := rd.r.rank(&q.where, turnOf(off))
 	if coded {
 		order = order[:1] // a plan takes over if that fails
 	}

@@ -25,11 +25,14 @@ const (
 	surveyPatience = time.Second
 	// avoidFor is how long a disk gets no run that another one can read, after it has been too slow for one.
 	avoidFor = 10 * time.Second
+	// paceBlocks is over how many blocks the pace of a disk is smoothed. Those of a run come in bursts.
+	paceBlocks = 32
 )
 
-// scheduler gives the runs of all streams to hard disks, one to each at a time. A disk that becomes free takes the oldest run
-// of which it has a replica. So every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and
-// runs that are not begun cost nothing when their program stops.
+// scheduler gives the runs of all streams to hard disks, one to each at a time. A run waits for the disk on which
+// all mounts agree (see turnOf). While that one is busy, any disk with a replica takes the run when it becomes free. So
+// every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and runs that are not begun
+// cost nothing when their program stops.
 //
 // A run of a Coded chunk goes to the disks of all parts that are read, as soon as one of them has little to do.
 type scheduler struct {
@@ -44,8 +47,9 @@ type scheduler struct {
 
 // diskID names a disk of the cluster.
 type diskID struct {
-	at wire.Replica
-	id uint64
+	at  wire.Replica
+	id  uint64
+	hdd bool
 }
 
 // diskQueue is a disk that has runs in flight, or has had some.
@@ -54,8 +58,25 @@ type diskQueue struct {
 	overtaken atomic.Int64 // monotonic time when another replica last had to stand in; 0: never
 
 	// Guarded by scheduler.mu.
-	blocks int    // in flight
-	end    runEnd // of its last run
+	blocks int     // in flight
+	end    runEnd  // of its last run
+	stream *Stream // of that run
+	since  int64   // monotonic time from which the next block has been awaited
+	pace   int64   // nanoseconds from one block to the next, smoothed
+}
+
+// take counts so many blocks of a run as in flight.
+func (d *diskQueue) take(u *run, blocks int, now int64) {
+	if d.blocks == 0 {
+		d.since = now
+	}
+	d.blocks, d.stream = d.blocks+blocks, u.stream
+}
+
+// avoided reports whether the disk has lately been too slow for a run.
+func (d *diskQueue) avoided(now int64) bool {
+	at := d.overtaken.Load()
+	return at != 0 && now-at < int64(avoidFor)
 }
 
 // runEnd is where a disk can go on without a seek.
@@ -72,6 +93,7 @@ type survey struct {
 	chunk chunk.ID
 	disks []*diskQueue // none: any replica will do, at any time
 	far   int          // the last so many of them do not stand in for the others, see standsIn
+	turns []*diskQueue // the others by affinity, if all of them are hard disks with copies
 }
 
 // add queues runs.
@@ -91,12 +113,18 @@ func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID, far int) {
 		}
 		v.disks = append(v.disks, s.disks[name])
 	}
+	near := v.disks[:len(v.disks)-far]
+	if v.width == 0 && !slices.ContainsFunc(near, func(d *diskQueue) bool { return !d.hdd }) {
+		v.turns = slices.SortedFunc(slices.Values(near), func(a, b *diskQueue) int { return byAffinity(id, a.at, b.at) })
+	}
 	s.dispatch()
 }
 
 // done notes that a block has come from a disk, or will not.
 func (s *scheduler) done(d *diskQueue) {
 	s.mu.Lock()
+	now := s.now()
+	d.pace, d.since = d.pace+(now-d.since-d.pace)/paceBlocks, now
 	if d.blocks--; d.blocks != refillAt && d.blocks != spreadAt {
 		s.mu.Unlock()
 		return
@@ -146,7 +174,7 @@ func (s *scheduler) dispatch() {
 		if !u.survey.done {
 			return false
 		}
-		d := u.best(now)
+		d := cmp.Or(u.agreed(now), u.best(now))
 		if d != nil && !u.mayStart(d, passed, now) {
 			passed = cmp.Or(passed, u)
 			return false
@@ -154,10 +182,10 @@ func (s *scheduler) dispatch() {
 		if width := u.survey.width; width > 0 {
 			u.spread = true
 			for _, d := range u.survey.disks {
-				d.blocks += (len(u.blocks) + width - 1) / width
+				d.take(u, (len(u.blocks)+width-1)/width, now)
 			}
 		} else if u.disk = d; d != nil {
-			d.blocks += len(u.blocks)
+			d.take(u, len(u.blocks), now)
 			d.end = runEnd{u.survey.chunk, u.blocks[len(u.blocks)-1].index + 1}
 		}
 		due = append(due, u)
@@ -182,6 +210,22 @@ func (u *run) mayStart(d *diskQueue, passed *run, now int64) bool {
 	return d.blocks <= refillAt && !passed.wanted() // it would also load the disks for which that one waits
 }
 
+// agreed is the disk that all mounts ask for the run. It is nil if there is none, or if that disk is busy: a program
+// waits while it reads for another stream, or it is much slower than another replica. scheduler.mu is held.
+func (u *run) agreed(now int64) *diskQueue {
+	turns := u.survey.turns
+	if len(turns) == 0 {
+		return nil
+	}
+	_, off := u.start()
+	d := turns[int(turnOf(off))%len(turns)]
+	muchFaster := func(o *diskQueue) bool { return 2*o.pace+int64(blockTime) < d.pace }
+	if d.avoided(now) || u.wanted() && d.blocks > refillAt && d.stream != u.stream || slices.ContainsFunc(turns, muchFaster) {
+		return nil
+	}
+	return d
+}
+
 // What a disk counts for beside the blocks that it has to read.
 const (
 	costFar       = 1 << 16
@@ -194,7 +238,7 @@ func (u *run) best(now int64) (best *diskQueue) {
 	least := 0
 	for i, d := range u.survey.disks {
 		cost := d.blocks
-		if at := d.overtaken.Load(); at != 0 && now-at < int64(avoidFor) {
+		if d.avoided(now) {
 			cost += costOvertaken
 		} else if d.end == (runEnd{u.survey.chunk, u.blocks[0].index}) && d.blocks <= refillAt {
 			cost = -1
@@ -264,7 +308,7 @@ func (r *Reader) disksOf(loc *wire.ChunkLoc, s *Stream) (disks []diskID, far int
 			if reply == nil || distance(loc, i) != d {
 				continue
 			}
-			disks, hdd = append(disks, diskID{loc.Replicas[i], reply.Disk}), hdd || reply.Rotational
+			disks, hdd = append(disks, diskID{loc.Replicas[i], reply.Disk, reply.Rotational}), hdd || reply.Rotational
 			if nearest = min(nearest, d); !standsIn(d, nearest) {
 				far++
 			}
