@@ -3,6 +3,9 @@ package chunkd
 import (
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/varvefs/varve/wire"
 )
 
 func TestCacheShares(t *testing.T) {
@@ -19,5 +22,13 @@ func TestCacheShares(t *testing.T) {
 		if got := cacheShares(1200, c.used, c.opening); !slices.Equal(got, c.want) {
 			t.Errorf("%v beside %d: %v, want %v", c.used, c.opening, got, c.want)
 		}
+	}
+}
+
+func TestHitRateForgets(t *testing.T) {
+	var r recentReads
+	r.update(wire.CacheUse{Misses: 800}, time.Second)
+	if got := r.update(wire.CacheUse{Hits: 900, Misses: 800}, 3*time.Minute); got != (wire.CacheUse{Hits: 900, Misses: 100}) {
+		t.Errorf("%+v", got)
 	}
 }

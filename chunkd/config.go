@@ -11,6 +11,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/blockcache"
 
 	"github.com/varvefs/varve/link"
 )
@@ -43,6 +44,9 @@ type Config struct {
 	// IndexCache is the bytes that all stores together may cache of their indexes at a time, see segment.Config; nil:
 	// each has its default.
 	IndexCache func() int64
+
+	// ReadCache is shared by the stores of all hard disks; nil: each has a small one of its own.
+	ReadCache *blockcache.Cache
 
 	// State is a directory outside the disks, in which the server notes their mount points; empty: it does not.
 	State string

@@ -161,8 +161,7 @@ func (d *disk) checksums(ctx context.Context, id chunk.ID) ([]uint32, error) {
 		return nil, err
 	}
 	sums, err := checksums(ctx, info.Length, func(off uint32, p []byte) error {
-		_, err := d.store.Read(id, info.Version, info.Version, off, p, nil)
-		return err
+		return d.store.ReadMedium(id, info.Version, off, p)
 	})
 	return append(sums, replica.SumOfRuns(filled)), err
 }

@@ -116,7 +116,7 @@ func (d orderDisk) Trim(m *wire.Trim) error {
 func (d orderDisk) Read(id chunk.ID, v chunk.Version, p []byte) error { return d.readAt(id, v, 0, p) }
 
 func (d orderDisk) readAt(id chunk.ID, v chunk.Version, off uint32, p []byte) error {
-	_, err := d.store.Read(id, v, v, off, p, nil)
+	err := d.store.ReadMedium(id, v, off, p)
 	if err != nil && !replica.IsOrigin(id) {
 		d.h.s.readFailed(d.disk, replica.ReplicaOf(id), err)
 	}

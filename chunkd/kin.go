@@ -94,7 +94,7 @@ func (h heir) Check(k wire.Copy, g wire.Range) error {
 	buf, store := engine.Alloc(int(g.Len)), segment.Repair{Store: h.to.store}
 	defer engine.Free(buf)
 	store.Yield()
-	_, err := store.Read(k.Chunk, k.Version, k.Version, g.Off, buf[:g.Len], nil)
+	err := store.ReadMedium(k.Chunk, k.Version, g.Off, buf[:g.Len])
 	if err != nil {
 		h.s.readFailed(h.to, k.Chunk, err)
 	}

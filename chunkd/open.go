@@ -135,7 +135,7 @@ func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error 
 	}
 	cfg.Log.Info("kind of disk", "dir", d.path, "kind", medium, "why", why)
 	store, err := segment.Open(segment.Config{
-		Medium: medium, Buffers: cfg.diskBuffers(disks), IndexCache: cfg.firstShare(disks),
+		Medium: medium, Buffers: cfg.diskBuffers(disks), IndexCache: cfg.firstShare(disks), Cache: cfg.ReadCache,
 		Disk: d.eng, Limit: cfg.Limit, Share: cfg.Share, Scrub: cfg.Scrub, SlowAfter: cfg.SlowAfter, SegmentSize: segmentSize(cfg), ContainerSegments: cfg.ContainerSegments,
 		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create, Checks: &d.checks,
 	})

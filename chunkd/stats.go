@@ -57,9 +57,13 @@ type rates struct {
 	s    *Server
 	at   time.Time
 	last Stats
+
+	cache recentReads
 }
 
-func (s *Server) rates() *rates { return &rates{s: s, at: time.Now(), last: s.Stats()} }
+func (s *Server) rates() *rates {
+	return &rates{s: s, at: time.Now(), last: s.Stats(), cache: recentReads{last: s.readCacheUse()}}
+}
 
 func (r *rates) beat() *wire.Beat {
 	now, st := time.Now(), r.s.Stats()
@@ -69,6 +73,7 @@ func (r *rates) beat() *wire.Beat {
 		Disks: st.Disks, Errors: st.Errors, Queue: uint32(max(st.Queue, 0)), Failures: r.s.failures(),
 		ReadBytes: per(st.ReadBytes, r.last.ReadBytes), WriteBytes: per(st.WriteBytes, r.last.WriteBytes),
 		ReadOps: per(st.Reads, r.last.Reads), WriteOps: per(st.Writes, r.last.Writes), Addrs: r.s.addresses(),
+		Cache: r.cache.update(r.s.readCacheUse(), now.Sub(r.at)),
 	}
 	r.at, r.last = now, st
 	return b

@@ -116,7 +116,7 @@ func (c *cleaner) prepare(picked []*segment) (pass []victim, err error) {
 		runs, bytes := c.runsOf(g, ids)
 		cost += s.moveCost(g)
 		claim := int(max(cost-1, 0) / s.payload())
-		if len(pass) > 0 && (err != nil || cached+bytes > s.ahead.cache.budget/8*7 ||
+		if len(pass) > 0 && (err != nil || cached+bytes > s.ahead.shared.budget()/8*7 ||
 			claim > c.claim && s.free.atHand() < dataFloor+claim) {
 			break
 		}
@@ -165,7 +165,7 @@ func (c *cleaner) runsOf(g *segment, ids []chunk.ID) (runs []span, bytes int) {
 			}
 		}
 	}
-	return join(runs, s.frameMax+headerSize, min((runParts+1)*s.partMax, uint32(s.ahead.cache.budget/3)))
+	return join(runs, s.frameMax+headerSize, min((runParts+1)*s.partMax, uint32(s.ahead.shared.budget()/3)))
 }
 
 // announce lists the segments that are to be emptied in the superblock. mu is held; it is given up.
@@ -253,7 +253,7 @@ func (c *cleaner) emptied(g *segment, ids []chunk.ID) {
 	}
 	s.forgetLive(g)
 	s.relist(g, blobs.Place{}, nil)
-	s.ahead.cache.forget(g)
+	s.ahead.shared.drop(g, 0, g.end)
 	g.writing, g.unsealed, g.evict, g.announced = nil, false, false, false
 }
 

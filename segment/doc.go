@@ -28,6 +28,7 @@
 //
 // Disk time. An SSD gets every operation at once. For a hard disk (Config.Medium) the store gathers the writes of
 // streams, shares flushes and reads ahead, and a scheduler gives these jobs the disk in turn: see sched.go.
+// What it reads stays in the read cache (package blockcache), which all its readers but the scrubber use: readshared.go.
 //
 // Parts. The index (index.go), the writing end of the log (log.go), the free segments (pool.go), the
 // scheduler (sched.go), the picker of victims, the cleaner, the merger, the defragmenter, the scrubber and the checkpointer each have their own state.
@@ -56,7 +57,7 @@
 //	checkpoints  checkpoint.go snapshot.go rows.go
 //	recovery     recover.go start.go restore.go replay.go walk.go spill.go
 //	clones       clone.go share.go reshare.go rehouse.go kin.go
-//	disk time    sched.go readahead.go readcache.go
+//	disk time    sched.go readahead.go readshared.go
 //	cleaning     keep.go victim.go clean.go move.go pace.go wear.go merge.go defrag.go
 //	disk health  scrub.go sweep.go health.go fault.go
 //	tools        check.go inspect*.go origin.go overlay.go

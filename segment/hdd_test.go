@@ -106,8 +106,8 @@ func TestStreamsLieTogether(t *testing.T) {
 	if n := p.ops(func() { inTurns(streams, runs*spindleRun, p.get) }); n.Reads > streams*(runs+3) || n.BytesRead > total+total/20 {
 		t.Errorf("%d runs are read with %+v", streams*runs, n)
 	}
-	if p.ahead.cache.bytes != 0 || p.Load() != 0 {
-		t.Errorf("%d bytes stay in the cache, the load is %v", p.ahead.cache.bytes, p.Load())
+	if p.ahead.shared.bytes != 0 || p.Load() != 0 {
+		t.Errorf("%d bytes stay in prefetches, the load is %v", p.ahead.shared.bytes, p.Load())
 	}
 }
 
@@ -123,7 +123,7 @@ func TestRunsAreReadInAnyOrder(t *testing.T) {
 	if n.BytesRead > 2*runs*spindlePart {
 		t.Errorf("%d parts at random are read with %+v", runs, n)
 	}
-	p.ahead.cache.expire(cacheAge)
+	p.dropCache()
 	clear(p.ahead.runs[:])
 	n = p.ops(func() {
 		for run := range runs {
@@ -216,12 +216,12 @@ func TestNeighboursAreReadAlong(t *testing.T) {
 			p.get(id+1, 0, 6000)
 		}
 	})
-	if n.Reads > 10 {
+	if n.Reads > 10 || n.BytesRead > uint64(p.segs[0].end+p.segs[1].end)/20*21 {
 		t.Errorf("1000 files are read with %+v", n)
 	}
 	n = p.ops(func() { // no neighbour is needed
 		for i := range 100 {
-			p.ahead.cache.expire(cacheAge)
+			p.dropCache()
 			p.get(chunk.ID(i*7+1), 0, 6000)
 		}
 	})
@@ -234,11 +234,9 @@ func TestCachedBytesAreChecked(t *testing.T) {
 	p := newSpindle(t, engine.HDD)
 	p.smallFiles(10)
 	p.get(1, 0, 6000)
-	clear(p.ahead.cache.all[0].buf)
+	p.ahead.shared.cache.Put(p.ahead.shared.key(p.segs[0]), 0, make([]byte, p.segs[0].end))
 	p.get(2, 0, 6000) // from the disk again
-	if p.ahead.cache.bytes != 0 {
-		t.Error("wrong bytes stay in the cache")
-	}
+	p.dropCache()
 	list, _, err := p.Places(5, 1, 1, 0, 6000, 1, nil, nil)
 	p.must(err)
 	p.disk.Flip(list[0].File.Name(), list[0].At+10, 1)
@@ -329,7 +327,7 @@ func TestHardDiskBusy(t *testing.T) {
 	cfg.Medium, cfg.Scrub, cfg.SlowAfter = engine.HDD, 10*time.Millisecond, 20*time.Millisecond
 	s := mustOpen(t, cfg)
 	s.mu.Lock()
-	s.gathered.budget, s.ahead.cache.budget = 512<<10, 1<<20
+	s.gathered.budget, s.ahead.shared.buffers = 512<<10, 1<<20
 	s.mu.Unlock()
 	var wg sync.WaitGroup
 	for id := range chunk.ID(4) {

@@ -55,11 +55,13 @@ func (h *health) ended(began time.Time, took time.Duration, ahead iosched.Nanos)
 func (s *Store) readBegins(r *reader) {
 	h := &s.health
 	r.began, r.slot, r.watched = time.Now(), len(h.reads), true
-	if r.cost = 0; len(r.list) > 0 && r.list[0].from == nil { // a prefetch counts by itself
+	if r.cost = 0; len(r.list) > 0 && r.list[0].from == nil && !r.list[0].cached { // a prefetch counts by itself
 		r.cost = s.sched.model.Cost(len(r.buf))
 	}
 	s.sched.pending += r.cost
-	s.sched.demand += s.sched.model.Cost(len(r.buf))
+	if !r.repeated {
+		s.sched.demand += s.sched.model.Cost(len(r.buf))
+	}
 	r.ahead = s.sched.pending
 	h.reads = append(h.reads, r)
 	r.queue = s.queues && len(h.reads) > readsAlone

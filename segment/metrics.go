@@ -8,10 +8,14 @@ import (
 type stats struct {
 	frames, entries, written, moved, merged, cleaned, corrupt, failures, lost, again, checkpoints *metrics.Counter
 	scrubbed, scrubErrors, slowTicks, mapReads, indexErrors, trimmed, defragmented                *metrics.Counter
+
+	cacheHits, cacheMisses *metrics.Counter
 }
 
 func newStats(set *metrics.Set) *stats {
 	return &stats{
+		cacheHits:    set.GetOrCreateCounter("varve_segment_cache_hits_total"),
+		cacheMisses:  set.GetOrCreateCounter("varve_segment_cache_misses_total"),
 		frames:       set.GetOrCreateCounter("varve_segment_frames_total"),
 		entries:      set.GetOrCreateCounter("varve_segment_entries_total"),
 		written:      set.GetOrCreateCounter("varve_segment_written_bytes_total"),
@@ -30,5 +34,14 @@ func newStats(set *metrics.Set) *stats {
 		trimmed:      set.GetOrCreateCounter("varve_segment_trimmed_segments_total"),
 		defragmented: set.GetOrCreateCounter("varve_segment_defragmented_chunks_total"),
 		slowTicks:    set.GetOrCreateCounter("varve_segment_slow_seconds_total"),
+	}
+}
+
+// lookedUp counts a client's read of a hard disk. It is a hit if it starts no read of the disk.
+func (s *stats) lookedUp(hit bool) {
+	if hit {
+		s.cacheHits.Inc()
+	} else {
+		s.cacheMisses.Inc()
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/raw"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/status"
 )
 
@@ -98,6 +98,7 @@ type world struct {
 	disk   *sim.Disk
 	device bool // the store is on a table of files (package raw) on one file of the disk
 	medium engine.Medium
+	blocks *blockcache.Cache // of all stores that the world opens on a hard disk
 	s      *Store
 	chunks map[chunk.ID]*history
 	pairs  []pair
@@ -169,6 +170,12 @@ func (w *world) on(d *sim.Disk, step func() bool) engine.Disk {
 
 func (w *world) config(step func() bool) Config {
 	cfg := Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: uint64(cmp.Or(w.segments, 20)) * minSegment, Create: &testIdentity, Log: testLog, Medium: w.medium, step: step}
+	if cfg.Medium == engine.HDD {
+		if w.blocks == nil {
+			w.blocks = newCache(2 << 20)
+		}
+		cfg.Cache = w.blocks
+	}
 	if w.cache > 0 {
 		cfg.IndexCache, cfg.resident = w.cache, resident{segments: dataFloor + 2, ids: 2, atStart: 2000}
 		if cfg.Medium == engine.HDD { // a failed flush costs several of these small segments
@@ -506,6 +513,9 @@ func (w *world) check(s *Store, exact bool) map[chunk.ID]int {
 		w.fatal("event %+v on an honest disk", e)
 	default:
 	}
+	if n := s.stat.again.Get(); n > 0 && w.medium == engine.HDD {
+		w.fatal("%d reads got stale bytes from the cache", n)
+	}
 	checkBooks(w.t, w.name, s)
 	return found
 }
@@ -533,8 +543,7 @@ func (w *world) recoverFrom(d *sim.Disk, depth int) map[chunk.ID]int {
 		w.fatal("open after a crash: %v", err)
 	}
 	found := w.check(s, false)
-	defer s.ahead.cache.expire(math.MaxUint64) // the next store gets the buffers
-	if depth > 0 && w.rnd.IntN(4) == 0 {       // go on for a moment, and crash again
+	if depth > 0 && w.rnd.IntN(4) == 0 { // go on for a moment, and crash again
 		id := chunk.ID(1000 + depth)
 		_, err := s.Write(Write{Chunk: id, Version: 1, Create: true, Data: []byte("after")})
 		if errors.Is(err, status.NoSpace) {

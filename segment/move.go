@@ -34,7 +34,7 @@ func (c *cleaner) moveSome(id chunk.ID, r *reader) (bool, error) {
 		err = c.moveRead(id, imp, r)
 	}
 	s.unlock()
-	s.letGo(r) // not earlier: the bytes may lie in the read cache, which would give their buffer to others
+	s.letGo(r) // not earlier: the bytes may lie in a prefetch, whose buffer would go to others
 	if r.reset(); err == nil {
 		s.ease(began)
 	}
@@ -68,10 +68,10 @@ func (c *cleaner) planMove(r *reader) {
 	if !s.sched.hdd {
 		return
 	}
-	for _, p := range s.attach(r) {
+	for _, p := range s.ahead.shared.attach(r) {
 		i := slices.IndexFunc(c.runs, func(o span) bool { return o.g == p.g && o.from <= p.from && p.to <= o.to })
-		if i >= 0 && s.ahead.cache.makeRoom(int(c.runs[i].to-c.runs[i].from), s.sched.ticks) {
-			s.prefetch(r, c.runs[i], iosched.Clean).once = true
+		if i >= 0 && s.ahead.shared.hasRoom(int(c.runs[i].to-c.runs[i].from)) {
+			s.prefetch(r, c.runs[i], iosched.Clean)
 			c.runs = slices.Delete(c.runs, i, i+1)
 		}
 	}

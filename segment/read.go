@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/segment/internal/iosched"
 	"github.com/varvefs/varve/status"
 )
@@ -22,19 +23,35 @@ import (
 // status.Corrupt if stored bytes do not match their sums or cannot be read, or are lost (ErrLost),
 // status.Invalid outside of the chunk. On an error buf's contents are undefined.
 func (s *Store) Read(id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32) ([]uint32, error) {
-	return readAs(s, iosched.Read, id, lowest, highest, off, buf, sums)
+	return readAs(s, purpose{class: iosched.Read}, id, lowest, highest, off, buf, sums)
 }
 
-// readAs is Read on the disk time of a class.
+// ReadMedium is Read for a caller that wants to know whether the disk still has the bytes. It takes nothing from the
+// read cache but what such callers have read in the last seconds.
+func (s *Store) ReadMedium(id chunk.ID, version chunk.Version, off uint32, buf []byte) error {
+	_, err := readAs(s, purpose{class: iosched.Read, medium: true}, id, version, version, off, buf, nil)
+	return err
+}
+
+// purpose says for whom a hard disk reads.
+type purpose struct {
+	class  iosched.Class // whose disk time it takes
+	medium bool          // see ReadMedium
+}
+
+// client reports whether the read counts for the hit rate, and can make blocks hot.
+func (p purpose) client() bool { return p.class == iosched.Read && !p.medium }
+
+// readAs is Read for a purpose.
 func readAs(
-	s *Store, class iosched.Class, id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
+	s *Store, why purpose, id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
 ) ([]uint32, error) {
 	if len(buf) > chunk.Size || uint64(off)+uint64(len(buf)) > chunk.Size {
 		return sums, status.Errorf(status.Invalid, "chunk %v: read of %d bytes at %d", id, len(buf), off)
 	}
 	r := readers.Get().(*reader)
 	defer r.recycle()
-	r.off, r.buf, r.alone, r.class = off, buf, s.step != nil, class
+	r.off, r.buf, r.alone, r.purpose = off, buf, s.step != nil, why
 	s.mu.Lock()
 	if st := s.gathered.within(id, off, uint32(len(buf))); st != nil {
 		if err := s.logStream(st); err != nil {
@@ -75,6 +92,10 @@ type source struct {
 	from *prefetch // has the bytes, or will
 	buf  []byte    // what was read, from the first stored byte of the first piece on
 
+	cached bool               // the read cache has the bytes...
+	key    blockcache.Segment // ...under this name
+	reread bool               // they came wrong, or with an error
+
 	copied bool      // buf is not the caller's
 	lead   int       // source whose op brings the bytes
 	mem    []byte    // the engine's buffer for this source and those read with it
@@ -93,13 +114,17 @@ type reader struct {
 	wait sync.WaitGroup
 	done func(*engine.Op) // wait.Done, made once
 
-	class iosched.Class // for whom planRead reads
+	purpose
 	alone bool          // do everything in this goroutine
 	queue bool          // leave even a single op to the engine
 	plug  *engine.Plug  // of the ops; may be nil
 	again int           // sources that had to be read twice
 	took  time.Duration // by the ops
 	begun time.Time     // when they were
+
+	cache    *blockcache.Cache // of the sources that are cached
+	fresh    bool              // it is the first to take some bytes of the cache, or takes them of a prefetch
+	repeated bool              // it has cost the disk nothing, not even read-ahead
 
 	cost, ahead iosched.Nanos // its part of what is pending, and all that was when it began
 
@@ -126,7 +151,7 @@ func (r *reader) reset() {
 	}
 	clear(r.list)
 	clear(r.ops)
-	r.class, r.plug = iosched.Read, nil
+	r.purpose, r.plug, r.cache, r.fresh, r.repeated = purpose{class: iosched.Read}, nil, nil, false, false
 	r.list, r.sums, r.ops, r.buf, r.again, r.queue = r.list[:0], r.sums[:0], r.ops[:0], nil, 0, false
 }
 
@@ -173,11 +198,11 @@ func (s *Store) letGo(r *reader) {
 	}
 	for i := range r.list {
 		p := &r.list[i]
+		if p.reread {
+			s.ahead.shared.drop(p.g, p.start(), p.start()+p.stored())
+		}
 		if p.from != nil {
-			if p.mem != nil { // it had to be read again
-				s.ahead.cache.drop(p.from)
-			}
-			s.ahead.cache.release(p.from)
+			s.ahead.shared.release(p.from)
 		}
 		if p.f != nil {
 			p.f.readers--
@@ -206,6 +231,7 @@ func (r *reader) begin() {
 		r.list[i].sums = r.sums[at : at+n]
 		at += n
 	}
+	r.copyCached()
 	r.fetch()
 }
 
@@ -255,6 +281,7 @@ func (r *reader) trust(p *source) error {
 	if r.plug != nil {
 		return ErrUnreadable // a disk may take seconds for a second try, and others wait
 	}
+	p.reread = true
 	if r.again++; p.from != nil { // others read that buffer
 		p.mem = engine.Alloc(len(p.buf))
 		p.buf = p.mem[:len(p.buf)]
@@ -310,7 +337,7 @@ func (r *reader) fetch() {
 			p.buf = p.f.buf[p.start()-p.f.off:][:p.stored()]
 			continue
 		}
-		if p.from != nil {
+		if p.inMemory() {
 			continue
 		}
 		first := p.start() &^ edgeMask
@@ -337,7 +364,7 @@ func (r *reader) fetch() {
 	r.start()
 }
 
-// awaitPrefetches waits for the bytes that come through the cache.
+// awaitPrefetches waits for the bytes that prefetches bring.
 func (r *reader) awaitPrefetches() {
 	for _, p := range r.own {
 		p.op.Err = p.g.file.ReadAt(p.op.Buf, p.op.Off)
@@ -364,10 +391,13 @@ func (p *source) start() uint32 { return p.pos - p.pre() }
 // stored is the number of stored bytes.
 func (p *source) stored() uint32 { return p.pre() + p.len + p.post() }
 
+// inMemory reports whether p needs no read of its own.
+func (p *source) inMemory() bool { return p.f != nil || p.from != nil || p.cached }
+
 // continues tells whether p is worth reading together with what ends at end and has
 // size bytes so far, beginning with q.
 func (p *source) continues(q *source, end, size uint32) bool {
-	return p.f == nil && p.from == nil && p.g == q.g && p.start() >= end && p.start()-end <= readGap && size+readGap+p.stored() <= readSpan
+	return !p.inMemory() && p.g == q.g && p.start() >= end && p.start()-end <= readGap && size+readGap+p.stored() <= readSpan
 }
 
 // direct is the part of the caller's buffer that p alone can be read into, nil if that

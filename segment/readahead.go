@@ -7,12 +7,13 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/segment/internal/iosched"
 )
 
 // What a read costs a hard disk is its seeks. So a large read is sorted by place and reads over gaps; a reader that goes
 // through a chunk in order gets the rest of its run with the same seek; and a small file brings its neighbours in the log
-// along, which were written with it. All that goes through the read cache. Other small reads go to the disk as they are.
+// along, which were written with it. Other small reads fill their blocks of the read cache, through which all of this goes.
 
 const (
 	smallRead   = 256 << 10 // bytes below which a read does not wait for its turn
@@ -26,11 +27,12 @@ const (
 
 // readPlanner is what is known of the readers of a hard disk. Guarded by Store.mu.
 type readPlanner struct {
-	cache   readCache
+	shared  sharedReads
 	readers [readStreams]readStream // most recent first
 	runs    [readStreams]readRun    // most recent first
 	doubt   int                     // rises with each run that large reads begin, and falls when they go on there
 	near    uint32                  // bytes of neighbours to read
+	nearHit bool                    // a reader has needed some since the last were read
 }
 
 // readStream is a reader that may go through a chunk in order.
@@ -109,6 +111,12 @@ type span struct {
 
 func (p *source) span() span { return span{p.g, p.start(), p.start() + p.stored(), int(p.stored())} }
 
+// widen adds bytes on both sides of p, as far as they are on the disk. mu is held.
+func (p span) widen(before, after uint32) span {
+	p.from, p.to = p.from-min(p.from, before), max(p.to, min(p.to+after, p.g.durableEnd()))
+	return p
+}
+
 // join sorts spans by place, and makes whole blocks of them, as few as gaps of so many bytes allow and none longer than most.
 func join(spans []span, gap, most uint32) (joined []span, bytes int) {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Or(cmp.Compare(a.g.n, b.g.n), cmp.Compare(a.from, b.from)) })
@@ -126,26 +134,6 @@ func join(spans []span, gap, most uint32) (joined []span, bytes int) {
 	return joined, bytes
 }
 
-// attach lets the sources of r that the cache has take their bytes from there, and returns the spans of the others. mu is held.
-func (s *Store) attach(r *reader) (missing []span) {
-	a := &s.ahead
-	for i := range r.list {
-		p := &r.list[i]
-		if p.f != nil || p.from != nil {
-			continue
-		}
-		if p.from = a.cache.find(p.g, p.start(), p.start()+p.stored()); p.from == nil {
-			missing = append(missing, p.span())
-			continue
-		}
-		a.cache.use(p.from, s.sched.ticks)
-		if p.from.unread -= int(p.stored()); p.from.neighbours && p.from.unread < 0 {
-			p.from.neighbours, a.near = false, min(2*a.near, nearMost)
-		}
-	}
-	return missing
-}
-
 // planRead decides how a hard disk brings what a client reads of a chunk. mu is held.
 func (s *Store) planRead(id chunk.ID, r *reader) {
 	n, run := uint32(len(r.buf)), runParts*s.partMax
@@ -155,31 +143,48 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 	if n > 0 && end%s.partMax == 0 && r.off%s.partMax <= stream.bytes && r.off/run == (end-1)/run {
 		others = s.ahead.touch(id, r.off/s.partMax, (end-1)/s.partMax)
 	}
-	missing := s.attach(r)
+	missing := s.ahead.shared.attach(r)
 	rec := s.index.find(id)
 	small := n < min(smallRead, s.partMax) && stream.bytes == 0
-	if r.class == iosched.Read {
+	smallFile := r.off == 0 && rec != nil && rec.length < s.partMax
+	r.repeated = len(missing) == 0 && !r.fresh && len(r.list) > 0 && r.list[0].cached
+	if r.client() {
+		s.stat.lookedUp(len(missing) == 0)
+	}
+	if r.class == iosched.Read && !r.repeated {
 		s.sched.queue.Request(s.sched.now(), small && len(missing) > 0)
 	}
 	switch {
 	case len(missing) == 0 || rec == nil || !rec.cached():
+		s.ahead.nearHit = s.ahead.nearHit || smallFile && r.fresh
 		return
-	case r.off == 0 && rec.length < s.partMax && len(missing) <= nearPieces && s.readNeighbours(r, missing):
+	case smallFile && len(missing) <= nearPieces && s.readNeighbours(r, missing):
 	case small:
-		if r.class == iosched.Repair {
-			s.sched.chargeRepair(s.sched.model.Cost(int(n)))
-		}
-		return
+		s.readSmall(r, missing)
 	case others != 0 && s.readParts(r, rec.extents(), others, missing):
 	case s.readOn(r, rec.extents(), stream, missing):
 	case s.readSpans(r, missing, len(missing), r.class):
 	default: // as little as may be, beyond the budget until it is taken
 		joined, _ := join(missing, readGap, run)
 		for _, p := range joined {
-			s.prefetch(r, p, r.class).once = true
+			s.prefetch(r, p, r.class)
 		}
 	}
-	s.attach(r)
+	s.ahead.shared.attach(r)
+}
+
+// readSmall reads spans at once. A few are widened to whole blocks of the cache, which take no more memory there.
+// mu is held.
+func (s *Store) readSmall(r *reader, spans []span) {
+	if len(spans) <= nearPieces {
+		for i, p := range spans {
+			spans[i] = p.widen(p.from%blockcache.BlockSize, -p.to%blockcache.BlockSize)
+		}
+	}
+	joined, _ := join(spans, readGap, readSpan)
+	for _, p := range joined {
+		s.newPrefetch(r, p, false)
+	}
 }
 
 // readParts reads spans together with some parts of the run that r is in, and reports whether it could. mu is held.
@@ -191,7 +196,7 @@ func (s *Store) readParts(r *reader, b *body, parts uint8, spans []span) bool {
 	}
 	for i := range uint32(runParts) {
 		if parts&(1<<i) != 0 {
-			spans = s.uncached(b, first+i*s.partMax, first+(i+1)*s.partMax, spans)
+			spans = s.uncached(r, b, first+i*s.partMax, first+(i+1)*s.partMax, spans)
 		}
 	}
 	return s.readSpans(r, spans, aheadSeeks, r.class)
@@ -207,7 +212,7 @@ func (s *Store) readOn(r *reader, b *body, stream readStream, spans []span) bool
 		earned += (s.partMax - (end+earned)%s.partMax) % s.partMax
 	}
 	for n := min(earned, (run-end%run)%run); n >= blockSize; n /= 2 {
-		if s.readSpans(r, s.uncached(b, end, end+n, slices.Clone(spans)), aheadSeeks, r.class) {
+		if s.readSpans(r, s.uncached(r, b, end, end+n, slices.Clone(spans)), aheadSeeks, r.class) {
 			return true
 		}
 	}
@@ -215,7 +220,7 @@ func (s *Store) readOn(r *reader, b *body, stream readStream, spans []span) bool
 }
 
 // uncached appends the spans of the bytes from..to of b that only the disk has. mu is held.
-func (s *Store) uncached(b *body, from, to uint32, spans []span) []span {
+func (s *Store) uncached(r *reader, b *body, from, to uint32, spans []span) []span {
 	l := s.index.all(b)
 	for i := s.index.search(l, from); from < to && i < len(l) && l[i].off() < to; i++ {
 		e := s.index.unpack(&l[i])
@@ -224,7 +229,7 @@ func (s *Store) uncached(b *body, from, to uint32, spans []span) []span {
 		}
 		e, _ = e.cut(max(from, e.off), min(to, e.end()))
 		p := (&source{extent: e, g: s.segs[e.seg]}).span()
-		if p.g.frameAt(e.pos) == nil && s.ahead.cache.find(p.g, p.from, p.to) == nil {
+		if _, ok := s.ahead.shared.find(r, p); !ok && p.g.frameAt(e.pos) == nil {
 			spans = append(spans, p)
 		}
 	}
@@ -235,11 +240,11 @@ func (s *Store) uncached(b *body, from, to uint32, spans []span) []span {
 // cache has. mu is held.
 func (s *Store) readSpans(r *reader, spans []span, seeks int, class iosched.Class) bool {
 	joined, bytes := join(spans, s.frameMax+headerSize, (runParts+1)*s.partMax)
-	if len(joined) > seeks || !s.ahead.cache.makeRoom(bytes, s.sched.ticks) {
+	if len(joined) > seeks || !s.ahead.shared.hasRoom(bytes) {
 		return false
 	}
 	for _, p := range joined {
-		s.prefetch(r, p, class).once = p.needed >= int(p.to-p.from)/4*3
+		s.prefetch(r, p, class)
 	}
 	return true
 }
@@ -248,18 +253,20 @@ func (s *Store) readSpans(r *reader, spans []span, seeks int, class iosched.Clas
 // It reads more while other files are found there, and less while they are not. mu is held.
 func (s *Store) readNeighbours(r *reader, spans []span) bool {
 	a := &s.ahead
+	if a.nearHit {
+		a.near, a.nearHit = min(2*a.near, nearMost), false
+	}
 	a.near = max(a.near-a.near/8, nearLeast)
 	spans = slices.Clone(spans)
-	for i := range spans {
-		p := &spans[i]
-		p.from, p.to = p.from-min(p.from, a.near/4), max(p.to, min(p.to+a.near, p.g.durableEnd()))
+	for i, p := range spans {
+		spans[i] = a.shared.trim(r, p.widen(a.near/4, a.near), p)
 	}
 	joined, bytes := join(spans, 0, s.segSize)
-	if !a.cache.makeRoom(bytes, s.sched.ticks) {
+	if !a.shared.hasRoom(bytes) {
 		return false
 	}
 	for _, p := range joined {
-		s.newPrefetch(r, p, false).neighbours = true
+		s.newPrefetch(r, p, false)
 	}
 	return true
 }
@@ -269,8 +276,8 @@ func (s *Store) planMerge(r *reader) {
 	if !s.sched.hdd {
 		return
 	}
-	if missing := s.attach(r); s.readSpans(r, missing, len(missing), iosched.Clean) {
-		s.attach(r)
+	if missing := s.ahead.shared.attach(r); s.readSpans(r, missing, len(missing), iosched.Clean) {
+		s.ahead.shared.attach(r)
 	}
 }
 
@@ -283,22 +290,22 @@ func (g *segment) durableEnd() uint32 {
 }
 
 // prefetch puts a span of whole blocks into the cache. A large one is read when it is its turn. mu is held.
-func (s *Store) prefetch(r *reader, at span, class iosched.Class) *prefetch {
+func (s *Store) prefetch(r *reader, at span, class iosched.Class) {
 	turn := at.to-at.from >= smallRead && !s.sched.manual
 	p := s.newPrefetch(r, at, turn)
 	if turn {
 		s.queueRead(p, class, at.g, at.from)
 	}
-	return p
 }
 
 // newPrefetch puts a span of whole blocks into the cache, and has it read unless it waits for its turn. mu is held.
 func (s *Store) newPrefetch(r *reader, at span, turn bool) *prefetch {
-	p := &prefetch{g: at.g, incarnation: at.g.incarnation, off: at.from, buf: engine.Alloc(int(at.to - at.from)), loaded: make(chan struct{}),
-		users: 1, unread: at.needed, used: s.sched.ticks, turn: turn}
+	c := &s.ahead.shared
+	p := &prefetch{g: at.g, key: c.keyFor(r, at.g), off: at.from, buf: engine.Alloc(int(at.to - at.from)),
+		loaded: make(chan struct{}), users: 1, turn: turn}
 	p.cost = s.sched.model.Cost(len(p.buf))
 	s.sched.pending += p.cost
-	s.ahead.cache.add(p)
+	c.flight[p.key], c.bytes, c.unread = append(c.flight[p.key], p), c.bytes+len(p.buf), c.unread+at.needed
 	if s.sched.manual {
 		r.own = append(r.own, p)
 	}

@@ -22,7 +22,13 @@ func (r Repair) Yield() {
 func (r Repair) Read(
 	id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
 ) ([]uint32, error) {
-	return readAs(r.Store, iosched.Repair, id, lowest, highest, off, buf, sums)
+	return readAs(r.Store, purpose{class: iosched.Repair}, id, lowest, highest, off, buf, sums)
+}
+
+// ReadMedium is Store.ReadMedium as background work. The caller calls Yield first.
+func (r Repair) ReadMedium(id chunk.ID, version chunk.Version, off uint32, buf []byte) error {
+	_, err := readAs(r.Store, purpose{class: iosched.Repair, medium: true}, id, version, version, off, buf, nil)
+	return err
 }
 
 // Begin is Store.Begin for one of many small copies, which CommitAll ends: their data shares frames.

@@ -120,14 +120,7 @@ func TestMovedBytesOutliveTheCache(t *testing.T) {
 	p := newSpindle(t, engine.HDD)
 	kept := p.halfDead(2)
 	p.step = func() bool {
-		p.mu.Lock()
-		for _, c := range slices.Clone(p.ahead.cache.all) {
-			if c.users == 0 {
-				clear(c.buf)
-				p.ahead.cache.drop(c)
-			}
-		}
-		p.mu.Unlock()
+		p.dropCache()
 		return p.disk.Step()
 	}
 	p.picker.evict(p.segs[0])
@@ -188,7 +181,7 @@ func TestDefragmentationKeepsSnapshotsShared(t *testing.T) {
 	}
 	p.unlock()
 	reads := func() uint64 {
-		p.ahead.cache.expire(p.sched.ticks + cacheAge)
+		p.dropCache()
 		return p.ops(func() { inTurns(1, size, p.get) }).Reads
 	}
 	scattered, used := reads(), p.Space().Used

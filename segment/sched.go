@@ -61,7 +61,7 @@ func (s *Store) schedule(cfg *Config) {
 	}
 	s.sched.model = iosched.HDD
 	buffers := int(max(buffersLeast, min(cmp.Or(cfg.Buffers, buffersMost), buffersMost)))
-	s.ahead.cache.budget, s.ahead.near = buffers/10*4, nearMost/2
+	s.ahead.shared.buffers, s.ahead.near = buffers/10*4, nearMost/2
 	s.gathered.budget = buffers / 10 * 3
 	s.frames.batches.frames = max(maxFlight, buffers/10*3>>20)
 }
@@ -117,7 +117,7 @@ func (s *Store) age() bool {
 		return false
 	}
 	s.frames.hurryOld()
-	s.ahead.cache.expire(s.sched.ticks)
+	s.ahead.shared.tick(s.sched.ticks)
 	return s.gathered.rested(s.sched.ticks) != nil
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/segment/internal/fdcache"
 	"github.com/varvefs/varve/status"
@@ -34,8 +35,12 @@ type Config struct {
 	Medium engine.Medium
 
 	// Buffers is the memory, in bytes, with which the store of a hard disk gathers writes and reads ahead. It takes
-	// 16 MiB at least and 160 MiB at most, and none while it is idle; 0: the most.
+	// 16 MiB at least and 160 MiB at most; 0: the most.
 	Buffers int64
+
+	// Cache is the read cache, which stores may share. That of an SSD does not use it. nil: the store of a hard disk
+	// has one of its own, half as large as Buffers.
+	Cache *blockcache.Cache
 
 	// Scrub is the time in which the whole store is read and checked, again and again; 0:
 	// never. What was done survives a restart.
@@ -225,7 +230,11 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{disk: cfg.Disk, log: cfg.Log, limit: cfg.Limit, share: uint64(max(cfg.Share, 1)), step: cfg.step, queues: strings.HasPrefix(cfg.Disk.Backend(), "uring"), imports: make(map[uint64]*Import), still: make(map[chunk.ID]int),
 		events: make(chan Event, 1024), keeper: make(chan struct{}, 1), prepare: make(chan struct{}, 1), stop: make(chan struct{})}
 	s.changed, s.checks = sync.NewCond(&s.mu), cfg.Checks
-	s.schedule(&cfg)
+	if s.schedule(&cfg); s.sched.hdd {
+		if err := s.ahead.shared.open(cfg.Cache); err != nil {
+			return nil, fmt.Errorf("open segment store: %w", err)
+		}
+	}
 	s.short.began = make(chan struct{}, 1)
 	s.frames.s, s.picker.s, s.cleaner.s, s.scrub.s = s, s, s, s
 	s.defrag = defragmenter{s: s, seeks: defragSeeks}
@@ -517,6 +526,7 @@ func (s *Store) closeFiles() error {
 	s.superMu.Lock()
 	defer s.superMu.Unlock()
 	s.superClosed = true
+	s.ahead.shared.close()
 	err := errors.Join(s.superFile.Close(), s.containers.close())
 	if w := s.checkpoints.maps; w != nil {
 		err = errors.Join(err, w.Close())

@@ -261,6 +261,8 @@ type ServerStatus struct {
 	Drain string `json:"drain,omitempty"` // the state of its drain; DrainRemoved too if all its disks were drained
 
 	Addrs []string `json:"addresses,omitempty"` // that it announces; Addr may be among them
+
+	Cache CacheUse `json:"read_cache,omitzero"`
 }
 
 // DiskStatus is one disk of a chunkserver. State is ok, failed, slow, full, DiskOpening, DiskMissing or DiskOffline.

@@ -209,6 +209,17 @@ type Beat struct {
 	Failures []checks.Failure
 
 	Addrs []string // of its data port, best first for mounts; Register.Addr may be among them
+
+	Cache CacheUse
+}
+
+// CacheUse describes a chunkserver's read cache. Hits and Misses count clients' reads of hard disks, and halve every
+// minute.
+type CacheUse struct {
+	Bytes  uint64 `json:"bytes"`
+	Limit  uint64 `json:"limit_bytes"`
+	Hits   uint64 `json:"recent_hits"`
+	Misses uint64 `json:"recent_misses"`
 }
 
 func (*Beat) Kind() Kind { return KindBeat }
@@ -227,6 +238,12 @@ func (m *Beat) Fields(c *codec.Codec) {
 	}
 	failureFields(c, &m.Failures)
 	addressFields(c, &m.Addrs)
+	if has(c, Release6) {
+		c.U64(&m.Cache.Bytes)
+		c.U64(&m.Cache.Limit)
+		c.U64(&m.Cache.Hits)
+		c.U64(&m.Cache.Misses)
+	}
 }
 
 // Trouble tells the master of copies that are gone (their disk failed) or

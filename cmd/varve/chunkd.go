@@ -87,7 +87,10 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 	}
 	defer mon.Close()
 	machine, _ := os.Hostname() // without it the server is shown by its address
-	may := daemon.KeepMemory(c.Context(), nil)
+	cache, may, err := daemon.KeepReadCache(c.Context(), int64(f.Chunkd.ReadCache))
+	if err != nil {
+		return err
+	}
 	port := func(m gossip.Meta) uint16 { return m.Servers }
 	masters := discovery.Masters(c.Context(), f, keys, f.Chunkd.Masters, port, log)
 	server, err = chunkd.Start(chunkd.Config{
@@ -98,7 +101,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
-		Encrypt: encryption[f.Chunkd.EncryptData], State: f.Chunkd.State,
+		Encrypt: encryption[f.Chunkd.EncryptData], State: f.Chunkd.State, ReadCache: cache,
 		Addresses: f.Chunkd.Addresses, ClusterNetwork: prefixes(f.Chunkd.ClusterNetwork),
 	})
 	if err != nil {

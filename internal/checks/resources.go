@@ -49,6 +49,18 @@ func (s *Set) Process(keys *auth.Keyring) (used uint64) {
 	return used
 }
 
+// SpareMemory is how many more bytes a cache may take, or if negative should give back, so that the host keeps some
+// memory free and the process stays clear of its limit and of the check Memory.
+func SpareMemory() int64 {
+	used, _ := sumOf("/proc/self/status", "VmRSS", "VmSwap")
+	all := memory.Available()
+	spare := all/4*3 - int64(used)
+	if free, ok := sumOf("/proc/meminfo", "MemAvailable"); ok {
+		spare = min(spare, int64(free)-all/8, int64(used+free)/4*3-int64(used))
+	}
+	return spare
+}
+
 // Voter makes the further checks of a master or metalogger, whose newest image in dir has so many bytes.
 func (s *Set) Voter(dir string, image uint64) {
 	var fs unix.Statfs_t

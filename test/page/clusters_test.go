@@ -76,6 +76,7 @@ func server(i, disks int) wire.ServerStatus {
 	s := wire.ServerStatus{
 		ID: fmt.Sprintf("c%07x", i+1), Addr: fmt.Sprintf("10.0.%d.%d:9422", 1+i/200, 21+i%200), HTTP: ":9428", State: "up", Pid: 900, Version: "1.0", Labels: "rack" + string(rune('A'+i%3)),
 		Host: fmt.Sprintf("store%d", i+1), Read: uint64(40+i%7) << 20, Written: uint64(20+i%5) << 20, Reads: 900, Writes: 300, Queue: uint32(i % 4), Seen: 0.3,
+		Cache: wire.CacheUse{Bytes: 3 << 30, Limit: 4 << 30, Hits: 900, Misses: 100},
 	}
 	for k := range disks {
 		d := wire.DiskStatus{

@@ -36,6 +36,11 @@ export const draw = ({ id }) => answered(ask("status"), (s) => {
 const sources = { command: ", set by command", setting: ", from its settings", map: ", from the map of racks" };
 const source = (from) => Object.hasOwn(sources, from ?? "") && sources[from];
 
+const readCache = (c) => {
+  const reads = c.recent_hits + c.recent_misses;
+  return `${bytes(c.bytes)} of ${bytes(c.limit_bytes)}${reads ? `, ${Math.round(100 * c.recent_hits / reads)}% hits` : ""}`;
+};
+
 const about = (x) => [
   ["host", x.host && name(x.name && x.name !== x.host ? `${x.name} (${x.host})` : x.host)],
   ["rack", x.rack && [name(x.rack), source(x.rack_from)]],
@@ -43,6 +48,7 @@ const about = (x) => [
   ["used", fill(share(x.used_bytes, x.total_bytes), `${bytes(x.used_bytes)} of ${bytes(x.total_bytes)}`)],
   ["chunks", count(x.chunks)],
   ["reads", `${bytesRate(x.read_bytes_rate)}, ${count(x.read_ops_rate)} a second`],
+  ["read cache", x.read_cache?.bytes > 0 && readCache(x.read_cache)],
   ["writes", `${bytesRate(x.write_bytes_rate)}, ${count(x.write_ops_rate)} a second`],
   ["requests that wait", count(x.queue)],
   ["errors", count(x.errors)],

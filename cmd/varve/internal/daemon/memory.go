@@ -19,7 +19,11 @@ const spareBelow = 2 << 30
 // KeepMemory keeps this process to what this machine, or its cgroup, has for it, until ctx ends,
 // and returns how much that is. changed, which may be nil, is called with the same, at first too.
 func KeepMemory(ctx context.Context, changed func(bytes int64)) (may func() int64) {
-	return memory.Keep(ctx, nil, func(bytes int64) {
+	return keepMemory(ctx, nil, changed)
+}
+
+func keepMemory(ctx context.Context, beside func() int64, changed func(bytes int64)) (may func() int64) {
+	return memory.Keep(ctx, beside, func(bytes int64) {
 		buffer.Spare(bytes < spareBelow)
 		if changed != nil {
 			changed(bytes)

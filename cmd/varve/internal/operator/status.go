@@ -232,6 +232,10 @@ func printServers(out io.Writer, st *wire.Status) {
 	if placed {
 		head += "\tRACK\tLABELS"
 	}
+	caches := slices.ContainsFunc(st.Servers, func(s wire.ServerStatus) bool { return s.Cache.Bytes > 0 })
+	if caches {
+		head += "\tCACHE\tHITS"
+	}
 	fmt.Fprintln(w, head)
 	for i := range st.Servers {
 		s := &st.Servers[i]
@@ -241,11 +245,21 @@ func printServers(out io.Writer, st *wire.Status) {
 		if placed {
 			fmt.Fprintf(w, "\t%s\t%s", orNone(s.Rack), orNone(s.Labels))
 		}
+		if caches {
+			fmt.Fprintf(w, "\t%s\t%s", units.Bytes(s.Cache.Bytes), hitRate(s.Cache))
+		}
 		fmt.Fprintln(w)
 	}
 	_ = w.Flush()
 	fmt.Fprintln(out)
 	_ = printDisks(out, st) // as for the other tables: a reader that has gone needs no word
+}
+
+func hitRate(c wire.CacheUse) string {
+	if c.Hits+c.Misses == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.0f %%", 100*float64(c.Hits)/float64(c.Hits+c.Misses))
 }
 
 // serverState is the state of a chunkserver, with what an operator has ordered.

@@ -91,3 +91,11 @@ func TestStatusOfOddNames(t *testing.T) {
 		t.Errorf("got %q, %v", b, err)
 	}
 }
+
+func TestStatusShowsHitRates(t *testing.T) {
+	var out bytes.Buffer
+	printServers(&out, &wire.Status{Servers: []wire.ServerStatus{{Cache: wire.CacheUse{Bytes: 1 << 30, Hits: 3, Misses: 1}}, {}}})
+	if got := out.String(); !strings.Contains(got, "HITS\n") || !strings.Contains(got, " 75 %\n") || strings.Contains(got, "NaN") {
+		t.Error(got)
+	}
+}

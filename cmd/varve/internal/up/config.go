@@ -12,6 +12,7 @@ import (
 
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/memory"
 )
 
 // addresses are the addresses of a 'varve up', kept in DIR so that they are the
@@ -165,6 +166,8 @@ func writeConfigs(a arguments, p addresses) error {
 	daemons += fmt.Sprintf("\n[master]\ndir = %q\nname = \"master\"\nclients = %q\nchunkservers = %q\nhttp = %q\nsync = %q\n\n[metalogger]\ndir = %q\nname = \"metalogger\"\nsync = %q\n\n[chunkd]\nmasters = [%s]\nbackend = %q\nlimit = %q\nshare = %d\nstate = \"\"\n",
 		filepath.Join(a.dir, "master"), p.Clients, p.Chunkservers, p.HTTP, a.sync, filepath.Join(a.dir, "metalogger"), a.sync,
 		quoted(chunkservers...), a.backend, a.limit, a.servers)
+	// The chunkservers share this host or cgroup with each other, the masters and a mount.
+	daemons += fmt.Sprintf("read-cache = \"%dMiB\"\n", max(memory.Available()>>20/8/int64(max(a.servers, 1)), 16))
 	if err := os.WriteFile(filepath.Join(a.dir, "client.toml"), []byte(cluster+mount), 0o600); err != nil {
 		return err
 	}
