@@ -157,7 +157,7 @@ func (c *cluster) flush() error {
 	return errors.Join(errs...)
 }
 
-// remountCold empties the caches of the mount and of the kernel.
+// remountCold empties the caches of the mount, the kernel and the chunkservers.
 func (c *cluster) remountCold() error {
 	if err := unix.Unmount(c.mnt, 0); err != nil {
 		return fmt.Errorf("unmount %s: %w", c.mnt, err)
@@ -165,6 +165,7 @@ func (c *cluster) remountCold() error {
 	if err := errors.Join(c.flush(), dropCaches()); err != nil {
 		return err
 	}
+	time.Sleep(500 * time.Millisecond) // Varve's chunkservers look ten times a second whether the kernel has done so
 	return c.mount(c.mnt)
 }
 
