@@ -125,6 +125,7 @@ func (g *reading) answer() {
 	s.met.reads.Add(1)
 	s.met.readBytes.Add(len(g.buf))
 	since(s.met.read, g.begin)
+	g.reply.Rotational = g.disk.medium == engine.HDD
 	g.r.Reply(&g.reply, g.buf, g.sent)
 	s.leave()
 }

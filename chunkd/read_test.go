@@ -21,6 +21,11 @@ func TestDiskOf(t *testing.T) {
 		if reply.Disk == 0 || reply.Rotational != (kind == "hdd") {
 			t.Errorf("%s: %+v", kind, reply)
 		}
+		var read wire.ReadReply
+		_, err := u.c.CallData(bg, &wire.Read{Chunk: 5, Min: 1, Version: 1, Len: 9, Token: m.Token}, make([]byte, 9), &read)
+		if must(t, err); read.Rotational != reply.Rotational {
+			t.Errorf("%s: a read answers %+v", kind, read)
+		}
 		m.Chunk = 6
 		wantCode(t, u.c.Call(bg, &m, nil, &reply), status.BadToken)
 		m.Token = sign(wire.Token{Chunk: 6, Version: 1})

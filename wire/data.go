@@ -148,6 +148,9 @@ type ReadReply struct {
 	// Filled answers Read.Sparse: the runs of data among the bytes that were asked for, in ascending order. The data and
 	// Sums then reach only from the beginning of the first run to the end of the last one.
 	Filled []Range
+
+	// Rotational says that the replica is on a hard disk, whose reads the chunkserver caches. With the feature Release6.
+	Rotational bool
 }
 
 func (*ReadReply) Kind() Kind { return KindReadReply }
@@ -155,6 +158,9 @@ func (m *ReadReply) Fields(c *codec.Codec) {
 	c.U32s(&m.Sums, maxPieces)
 	if has(c, Stripes) {
 		rangeList(c, &m.Filled)
+	}
+	if has(c, Release6) {
+		c.Bool(&m.Rotational)
 	}
 }
 

@@ -143,7 +143,7 @@ func (s *testServer) flip(at int) {
 }
 
 func (s *testServer) answer(m wire.Read) (reply *wire.ReadReply, data []byte) {
-	reply = new(wire.ReadReply)
+	reply = &wire.ReadReply{Rotational: s.hdd.Load()}
 	if m.Sparse {
 		if reply.Filled = clip(slices.Clone(s.filled), m.Off, m.Off+m.Len); len(reply.Filled) == 0 {
 			return reply, nil

@@ -396,7 +396,7 @@ func (t *attempt) queue(v *servers.Server, lane servers.Lane, conn *link.Conn) {
 	}
 	conn.Queue(m, nil, func(got *link.Reply) {
 		t.end(v, lane)
-		filled, err := t.check(m, got)
+		filled, err := t.check(v, m, got)
 		if err != nil {
 			got.Free()
 			if conn.Err() != nil {
@@ -411,7 +411,7 @@ func (t *attempt) queue(v *servers.Server, lane servers.Lane, conn *link.Conn) {
 }
 
 // check verifies a reply. It runs on the connection's read goroutine, where the bytes are still in the processor's cache.
-func (t *attempt) check(m *wire.Read, got *link.Reply) (filled []wire.Range, err error) {
+func (t *attempt) check(v *servers.Server, m *wire.Read, got *link.Reply) (filled []wire.Range, err error) {
 	var reply wire.ReadReply
 	if err := got.Decode(&reply); err != nil {
 		return nil, err
@@ -420,6 +420,7 @@ func (t *attempt) check(m *wire.Read, got *link.Reply) (filled []wire.Range, err
 		t.r.met.corrupt.Inc()
 		return nil, err
 	}
+	v.Rotational.Store(reply.Rotational)
 	return reply.Filled, nil
 }
 

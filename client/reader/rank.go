@@ -27,9 +27,9 @@ func byAffinity(id chunk.ID, a, b wire.Replica) int {
 	return cmp.Compare(affinity(id, b.Server), affinity(id, a.Server))
 }
 
-// turnOf counts the pieces of a chunk for which its replicas take turns, in the order of their affinity. So all mounts
-// ask the same replica for the byte at off, in streams and at random, and only one chunkserver caches it.
-func turnOf(off uint32) uint32 { return off / runLong }
+// turnOf counts the pieces of a file for which hard disks take turns, in the order of their affinity. So all mounts ask
+// the same replica for the byte at off of a chunk, in streams and at random, and only one chunkserver caches it.
+func turnOf(index, off uint32) uint32 { return index*(chunk.Size/runLong) + off/runLong }
 
 // distance is how far the i-th replica is from this mount.
 func distance(loc *wire.ChunkLoc, i int) int {
@@ -43,6 +43,12 @@ func distance(loc *wire.ChunkLoc, i int) int {
 // rack does so for one on this host. The links between racks are kept for when the nearer replicas fail or are late.
 func standsIn(d, nearest int) bool { return d <= max(nearest, topology.SameRack) }
 
+// equallyNear reports whether all replicas that stand in for the nearest are as near as that.
+func equallyNear(loc *wire.ChunkLoc) bool {
+	nearest := nextDistance(loc, -1)
+	return !standsIn(nextDistance(loc, nearest), nearest)
+}
+
 // rank orders the replicas for a part of a chunk: the nearest come first, and the parts are spread over those that are
 // equally near. A server with much less to do comes before them if it stands in for them, and suspects come last.
 func (r *Reader) rank(loc *wire.ChunkLoc, part uint32) []*servers.Server {
@@ -53,17 +59,31 @@ func (r *Reader) rank(loc *wire.ChunkLoc, part uint32) []*servers.Server {
 // SSDs have no cache to agree on, and take shorter turns.
 func (r *Reader) rankRun(loc *wire.ChunkLoc, s *Stream, off uint32) []*servers.Server {
 	if s != nil && s.hdd.Load() {
-		return r.rankBy(loc, turnOf(off), 4*runShort)
+		return r.rankBy(loc, turnOf(loc.Index, off), 4*runShort)
 	}
 	return r.rankBy(loc, off/runShort, 4*runShort)
 }
 
 // rankFor is rankRun for the bytes at off of a stream, and rank if s is nil.
 func (r *Reader) rankFor(loc *wire.ChunkLoc, s *Stream, off uint32) []*servers.Server {
-	if s == nil {
-		return r.rank(loc, turnOf(off))
+	switch {
+	case s != nil:
+		return r.rankRun(loc, s, off)
+	case r.onHardDisk(loc):
+		return r.rank(loc, turnOf(loc.Index, off))
 	}
-	return r.rankRun(loc, s, off)
+	return r.rank(loc, off/blockSize)
+}
+
+// onHardDisk guesses whether one of the nearest replicas is on a hard disk, from the last answers of their servers.
+func (r *Reader) onHardDisk(loc *wire.ChunkLoc) bool {
+	nearest := nextDistance(loc, -1)
+	for i, at := range loc.Replicas {
+		if distance(loc, i) == nearest && r.cfg.Servers.Get(at).Rotational.Load() {
+			return true
+		}
+	}
+	return false
 }
 
 // rankBy is rank where much is so many bytes.

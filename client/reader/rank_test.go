@@ -71,12 +71,11 @@ func TestFarDiskOnlyInNeed(t *testing.T) {
 	var started []chunk.Server
 	s := scheduler{now: func() int64 { return 1 }, disks: map[diskID]*diskQueue{}}
 	s.start = func(u *run) { started = append(started, u.disk.at.Server) }
-	v := &survey{}
+	v := &survey{equal: equallyNear(&f.loc)}
 	s.surveyed(v, 1, disks, far)
 	add := func(want ...chunk.Server) {
 		t.Helper()
-		b := &block{index: uint64(len(want)) * runLong / blockSize}
-		s.add([]*run{{survey: v, blocks: slices.Repeat([]*block{b}, 8)}})
+		s.add([]*run{{survey: v, blocks: slices.Repeat([]*block{{}}, 8)}})
 		if !slices.Equal(started, want) {
 			t.Fatalf("runs on the chunkservers %v, want %v", started, want)
 		}
@@ -94,15 +93,22 @@ func TestFarDiskOnlyInNeed(t *testing.T) {
 func TestMountsAgree(t *testing.T) {
 	r, f, _ := atDistances(t, 1, 1, 1)
 	now := int64(1)
-	for off := uint32(0); off < chunk.Size; off += runShort {
-		agreed := r.rank(&f.loc, turnOf(off))[0]
+	r.read(t, f, 100, 1000) // the answer tells of a hard disk
+	runs := map[*servers.Server]int{}
+	for at := uint32(0); at < 3*chunk.Size; at += runShort {
+		off := at % chunk.Size
+		f.loc.Index = at / chunk.Size
+		agreed := r.rankFor(&f.loc, nil, off)[0]
+		if runs[agreed]++; runs[agreed] > chunk.Size/runShort {
+			t.Fatal("one of three replicas has more than a third of the runs")
+		}
 		slices.Reverse(f.loc.Replicas)
 		s := scheduler{start: func(*run) {}, now: func() int64 { return now }, disks: map[diskID]*diskQueue{}}
-		v, stream := &survey{}, new(Stream)
+		v, stream := &survey{equal: equallyNear(&f.loc)}, new(Stream)
 		disks, far, _ := r.disksOf(&f.loc, stream)
 		s.surveyed(v, f.loc.Chunk, disks, far)
 		await := func(of *Stream) *run {
-			u := &run{survey: v, stream: of, blocks: slices.Repeat([]*block{{index: uint64(off / blockSize)}}, 8)}
+			u := &run{survey: v, stream: of, blocks: slices.Repeat([]*block{{index: uint64(at / blockSize)}}, 8)}
 			s.add([]*run{u})
 			s.hurry(u.blocks[0])
 			return u
@@ -110,6 +116,13 @@ func TestMountsAgree(t *testing.T) {
 		d := await(stream).disk
 		if r.cfg.Servers.Get(d.at) != agreed || r.rankRun(&f.loc, stream, off)[0] != agreed {
 			t.Fatalf("at %d a stream asks another replica than a random read", off)
+		}
+		for range 2 {
+			other := await(stream).disk
+			if other == nil || other == d {
+				t.Fatal("a program waits for its own stream while a replica is idle")
+			}
+			other.blocks = refillAt
 		}
 		next := await(stream)
 		if next.disk != nil {
@@ -123,5 +136,15 @@ func TestMountsAgree(t *testing.T) {
 		if s.hurry(next.blocks[0]); next.disk == nil || next.disk == d {
 			t.Fatal("a program waits for a slow disk while a replica is idle")
 		}
+	}
+}
+
+func TestRandomReadsSpreadOverSSDs(t *testing.T) {
+	r, f, at := atDistances(t, 1, 1)
+	at[0].hdd.Store(false)
+	at[1].hdd.Store(false)
+	r.read(t, f, 100, 1000)
+	if r.rankFor(&f.loc, nil, 0)[0] == r.rankFor(&f.loc, nil, blockSize)[0] {
+		t.Error("two blocks in a row are read from the same SSD")
 	}
 }

@@ -45,7 +45,7 @@ func (rd *Read) Remote() *Remote {
 		return nil
 	}
 	q := &Remote{where: loc, dst: w.dst}
-	order := rd.r.rank(&q.where, turnOf(off))
+	order := rd.r.rankFor(&q.where, nil, off)
 	if coded {
 		order = order[:1] // a plan takes over if that fails
 	}

@@ -85,15 +85,16 @@ type runEnd struct {
 	block uint64
 }
 
-// survey says which disks have a chunk of a file. All but index and width is guarded by scheduler.mu.
+// survey says which disks have a chunk of a file. All but index, width and equal is guarded by scheduler.mu.
 type survey struct {
 	index uint32
-	width int // parts that are read, of which disks has one each; 0: the chunk has copies. It is set before done.
+	width int  // parts that are read, of which disks has one each; 0: the chunk has copies. It is set before done.
+	equal bool // see equallyNear. It is set before done.
 	done  bool
 	chunk chunk.ID
 	disks []*diskQueue // none: any replica will do, at any time
 	far   int          // the last so many of them do not stand in for the others, see standsIn
-	turns []*diskQueue // the others by affinity, if all of them are hard disks with copies
+	turns []*diskQueue // the others by affinity, if all of them are equally near hard disks with copies
 }
 
 // add queues runs.
@@ -114,7 +115,7 @@ func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID, far int) {
 		v.disks = append(v.disks, s.disks[name])
 	}
 	near := v.disks[:len(v.disks)-far]
-	if v.width == 0 && !slices.ContainsFunc(near, func(d *diskQueue) bool { return !d.hdd }) {
+	if v.width == 0 && v.equal && !slices.ContainsFunc(near, func(d *diskQueue) bool { return !d.hdd }) {
 		v.turns = slices.SortedFunc(slices.Values(near), func(a, b *diskQueue) int { return byAffinity(id, a.at, b.at) })
 	}
 	s.dispatch()
@@ -211,16 +212,18 @@ func (u *run) mayStart(d *diskQueue, passed *run, now int64) bool {
 }
 
 // agreed is the disk that all mounts ask for the run. It is nil if there is none, or if that disk is busy: a program
-// waits while it reads for another stream, or it is much slower than another replica. scheduler.mu is held.
+// waits while it reads for another stream or another replica is idle, or it is much slower than another replica.
+// scheduler.mu is held.
 func (u *run) agreed(now int64) *diskQueue {
 	turns := u.survey.turns
 	if len(turns) == 0 {
 		return nil
 	}
-	_, off := u.start()
-	d := turns[int(turnOf(off))%len(turns)]
+	d := turns[int(turnOf(u.start()))%len(turns)]
 	muchFaster := func(o *diskQueue) bool { return 2*o.pace+int64(blockTime) < d.pace }
-	if d.avoided(now) || u.wanted() && d.blocks > refillAt && d.stream != u.stream || slices.ContainsFunc(turns, muchFaster) {
+	idle := func(o *diskQueue) bool { return o.blocks == 0 }
+	busy := u.wanted() && d.blocks > refillAt && (d.stream != u.stream || slices.ContainsFunc(turns, idle))
+	if d.avoided(now) || busy || slices.ContainsFunc(turns, muchFaster) {
 		return nil
 	}
 	return d
@@ -265,7 +268,7 @@ func (r *Reader) startSurvey(f File, s *Stream, v *survey) {
 		}
 		var disks []diskID
 		far, hdd := 0, false
-		v.width = widthOf(&loc)
+		v.width, v.equal = widthOf(&loc), equallyNear(&loc)
 		if s.width.Store(int64(v.width)); loc.Stripe != nil {
 			disks, hdd = r.disksOfParts(&loc, s)
 		} else {

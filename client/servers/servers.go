@@ -77,6 +77,9 @@ type Set struct {
 
 // Server is one chunkserver at one address of its data port.
 type Server struct {
+	// Rotational says whether the last read that it has answered was of a hard disk.
+	Rotational atomic.Bool
+
 	set      *Set
 	id       chunk.Server
 	addr     string
