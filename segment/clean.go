@@ -253,7 +253,7 @@ func (c *cleaner) emptied(g *segment, ids []chunk.ID) {
 	}
 	s.forgetLive(g)
 	s.relist(g, blobs.Place{}, nil)
-	s.ahead.shared.drop(g, 0, g.end)
+	s.ahead.shared.drop(s.ahead.shared.key(g), 0, g.end)
 	g.writing, g.unsealed, g.evict, g.announced = nil, false, false, false
 }
 

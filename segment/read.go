@@ -199,7 +199,7 @@ func (s *Store) letGo(r *reader) {
 	for i := range r.list {
 		p := &r.list[i]
 		if p.reread {
-			s.ahead.shared.drop(p.g, p.start(), p.start()+p.stored())
+			s.ahead.shared.drop(s.ahead.shared.keyFor(r, p.g), p.start(), p.start()+p.stored())
 		}
 		if p.from != nil {
 			s.ahead.shared.release(p.from)

@@ -176,7 +176,7 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 // readSmall reads spans at once. A few are widened to whole blocks of the cache, which take no more memory there.
 // mu is held.
 func (s *Store) readSmall(r *reader, spans []span) {
-	if len(spans) <= nearPieces {
+	if len(spans) <= nearPieces && s.sched.ticks >= s.ahead.shared.narrowUntil {
 		for i, p := range spans {
 			spans[i] = p.widen(p.from%blockcache.BlockSize, -p.to%blockcache.BlockSize)
 		}

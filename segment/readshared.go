@@ -43,7 +43,9 @@ type sharedReads struct {
 	disk    uint32
 	private bool // no other store uses the cache
 
-	mediumDisk uint32 // takes the place of disk for ReadMedium, and changes every mediumTicks
+	mediumDisk  uint32 // takes the place of disk for ReadMedium, and changes every mediumTicks
+	narrowUntil uint64 // tick, see narrowTicks
+	reserved    int    // bytes of the cache, for read-ahead; close takes them back under Store.superMu
 
 	flight  map[blockcache.Segment][]*prefetch
 	buffers int // bytes that prefetches may have
@@ -51,7 +53,12 @@ type sharedReads struct {
 	unread  int // estimate of the bytes that were read ahead and wait for their readers
 }
 
-const mediumTicks = 5
+const (
+	mediumTicks = 5
+	// narrowTicks is how long small reads are not widened after a read error. A disk may take seconds for a bad sector,
+	// which the readers of its neighbours would pay each time.
+	narrowTicks = 600
+)
 
 // open joins a cache, or makes one for read-ahead alone if that is nil.
 func (c *sharedReads) open(cache *blockcache.Cache) (err error) {
@@ -62,11 +69,16 @@ func (c *sharedReads) open(cache *blockcache.Cache) (err error) {
 		c.private = true
 	}
 	c.cache, c.disk, c.mediumDisk = cache, cache.NewDisk(), cache.NewDisk()
-	c.flight = make(map[blockcache.Segment][]*prefetch)
+	c.flight, c.reserved = make(map[blockcache.Segment][]*prefetch), c.buffers
+	cache.Reserve(c.reserved)
 	return nil
 }
 
 func (c *sharedReads) close() {
+	if c.reserved > 0 {
+		c.cache.Reserve(-c.reserved)
+		c.reserved = 0
+	}
 	if c.private {
 		c.cache.SetLimit(0)
 	}
@@ -90,7 +102,7 @@ func (c *sharedReads) budget() int {
 	if c.cache == nil {
 		return 0
 	}
-	return min(c.buffers, int(c.cache.Limit()/5*4))
+	return c.cache.Granted(c.buffers)
 }
 
 // hasRoom reports whether n more bytes may be read ahead. With more streams than fit, some get a seek for each read,
@@ -169,9 +181,9 @@ func (c *sharedReads) release(p *prefetch) {
 }
 
 // drop takes the bytes from..to of a segment out of the cache.
-func (c *sharedReads) drop(g *segment, from, to uint32) {
+func (c *sharedReads) drop(key blockcache.Segment, from, to uint32) {
 	if c.cache != nil {
-		c.cache.Drop(c.key(g), from, to)
+		c.cache.Drop(key, from, to)
 	}
 }
 
@@ -212,6 +224,9 @@ func (s *Store) prefetched(p *prefetch) {
 	s.health.ended(p.began, took, p.ahead)
 	if s.sched.pending -= p.cost; p.turn {
 		s.sched.done()
+	}
+	if p.op.Err != nil {
+		s.ahead.shared.narrowUntil = s.sched.ticks + narrowTicks
 	}
 	close(p.loaded)
 	s.unlock()

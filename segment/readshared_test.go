@@ -204,3 +204,67 @@ func TestCacheKeys(t *testing.T) {
 		p.noStaleBlock()
 	}
 }
+
+// TestDisksShareReadAhead: a cache that is full of hot blocks keeps all that its stores may read ahead together.
+func TestDisksShareReadAhead(t *testing.T) {
+	const size = 4 << 20
+	c := newCache(size)
+	c.Put(blockcache.Segment{}, 0, make([]byte, size))
+	for range 2 {
+		c.Touch(blockcache.Segment{}, 0, size, false)
+	}
+	disks := []*sharedReads{{buffers: size / 2}, {buffers: size / 2}, {buffers: size / 2}}
+	for _, d := range disks {
+		if err := d.open(c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n := disks[0].budget() &^ (blockcache.BlockSize - 1)
+	for _, d := range disks {
+		c.Put(blockcache.Segment{Disk: d.disk}, 0, make([]byte, n))
+	}
+	if n < size/4 || !c.Has(blockcache.Segment{Disk: disks[0].disk}, 0, uint32(n)) {
+		t.Errorf("a budget of %d bytes is too small, or the cache has not kept them", n)
+	}
+	disks[1].close()
+	disks[2].close()
+	if c.SetLimit(c.Needed()); disks[0].budget() != size/2 {
+		t.Errorf("the last store has a budget of %d bytes", disks[0].budget())
+	}
+}
+
+func TestBadSectorCostsItsNeighbourOnce(t *testing.T) {
+	p := newSpindle(t, engine.HDD)
+	p.streams(1, spindleRun)
+	list, _, err := p.Places(1, 1, 1, spindlePart/2, blockSize, 1, nil, nil)
+	p.must(err)
+	p.disk.Inject(sim.Fault{Effect: sim.Fail, File: list[0].File.Name(), Off: list[0].At ^ blockSize, Len: 1})
+	for want := range uint64(2) {
+		for range 5 {
+			p.dropCache()
+			p.ahead.readers = [readStreams]readStream{}
+			p.get(1, spindlePart/2, blockSize)
+		}
+		if n := p.stat.again.Get(); n != want+1 {
+			t.Fatalf("%d reads have met the bad sector, want %d", n, want+1)
+		}
+		p.sched.ticks += narrowTicks
+	}
+}
+
+func TestReadMediumDropsItsOwnBlock(t *testing.T) {
+	p, buf := newSpindle(t, engine.HDD), make([]byte, spindlePart)
+	p.streams(1, spindlePart)
+	p.get(1, 0, spindlePart)
+	c, r := &p.ahead.shared, &reader{purpose: purpose{medium: true}}
+	p.must(p.ReadMedium(1, 1, 0, buf))
+	for _, g := range p.segs {
+		c.cache.Put(c.keyFor(r, g), spindlePart/2, make([]byte, blockSize))
+	}
+	for range 2 {
+		p.must(p.ReadMedium(1, 1, 0, buf))
+	}
+	if n := p.ops(func() { p.get(1, 0, spindlePart) }); n.Reads != 0 || p.stat.again.Get() != 1 {
+		t.Errorf("%d repeated reads; then a client costs %+v", p.stat.again.Get(), n)
+	}
+}

@@ -247,6 +247,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	var err error
 	if s.superFile, s.super, err = openSuper(&cfg); err != nil {
+		s.ahead.shared.close()
 		return nil, fmt.Errorf("open segment store: %w", err)
 	}
 	s.diskID, s.segSize, s.perFile = s.super.id.Disk, s.super.segment, s.super.perFile

@@ -87,7 +87,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 	}
 	defer mon.Close()
 	machine, _ := os.Hostname() // without it the server is shown by its address
-	cache, may, err := daemon.KeepReadCache(c.Context(), int64(f.Chunkd.ReadCache))
+	cache, may, err := daemon.KeepReadCache(c.Context(), int64(f.Chunkd.ReadCache), len(f.Chunkd.Dirs), log)
 	if err != nil {
 		return err
 	}

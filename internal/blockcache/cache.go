@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"iter"
 	"runtime"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -59,6 +60,9 @@ type Cache struct {
 	size   int64
 	limit  atomic.Int64
 	disks  atomic.Uint32
+
+	sizing   sync.Mutex // held to change limit or reserved, before the lock of a shard
+	reserved atomic.Int64
 }
 
 // New makes a cache of size bytes. It takes its memory as it fills.
@@ -91,12 +95,38 @@ func (c *Cache) Limit() int64 { return c.limit.Load() }
 
 // SetLimit changes that, up to its size. The kernel gets the memory beyond it back, whichever blocks lie there.
 func (c *Cache) SetLimit(bytes int64) {
-	bytes = min(max(bytes, 0), c.size)
-	c.limit.Store(bytes)
+	c.sizing.Lock()
+	defer c.sizing.Unlock()
+	c.limit.Store(min(max(bytes, 0), c.size))
+	c.resize()
+}
+
+// Reserve asks the cache to keep so many more bytes of read-ahead until their readers come, or fewer if negative.
+func (c *Cache) Reserve(bytes int) {
+	c.sizing.Lock()
+	defer c.sizing.Unlock()
+	c.reserved.Add(int64(bytes))
+	c.resize()
+}
+
+// Needed is the least limit under which all reservations are granted in full. They get at most four fifths of it.
+func (c *Cache) Needed() int64 { return c.reserved.Load() / 4 * 5 }
+
+// Granted is how much of a reservation the cache keeps now. If it is too small for all, each gets the same fraction.
+func (c *Cache) Granted(bytes int) int {
+	if limit, needed := c.Limit(), c.Needed(); limit < needed {
+		return int(float64(bytes) * float64(limit) / float64(needed))
+	}
+	return bytes
+}
+
+// resize divides the limit and the reservations among the shards. sizing is held.
+func (c *Cache) resize() {
+	slots, ahead := int(c.Limit()/BlockSize)/len(c.shards), int(c.reserved.Load()/BlockSize)/len(c.shards)
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		s.limit = int(bytes/BlockSize) / len(c.shards)
+		s.limit, s.ahead = slots, min(ahead, slots*4/5)
 		release(s.truncate(s.limit))
 		s.mu.Unlock()
 	}

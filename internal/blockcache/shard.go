@@ -26,7 +26,7 @@ const (
 
 const (
 	smallShare = 10 // divisor of the part of the cache that the small queue may take from the main queue
-	aheadShare = 4  // the same for read-ahead
+	aheadShare = 4  // the same for read-ahead, unless the stores have reserved more
 	maxUses    = 3
 )
 
@@ -50,6 +50,7 @@ type shard struct {
 	mu      sync.Mutex
 	mem     []byte
 	limit   int // slots
+	ahead   int // slots that are reserved for read-ahead
 	index   map[key]slot
 	entries []entry
 	length  [queues]int
@@ -159,7 +160,7 @@ func (s *shard) victim() slot {
 		}
 		s.move(i, mainQueue)
 	}
-	if s.length[aheadQueue] > s.limit/aheadShare {
+	if s.length[aheadQueue] > max(s.limit/aheadShare, s.ahead) {
 		return s.oldest(aheadQueue)
 	}
 	for {

@@ -10,6 +10,8 @@ var cacheMutations = []aimed{
 		"p.reread = true", "p.reread = false"}, named("./segment", "TestFlippedBitInTheCache")},
 	{mutation{"readcache-hides-damage", "a check of the medium reads the cache", "segment/readshared.go",
 		"if r.medium {", "if false {"}, named("./segment", "TestCacheHidesNoDamage")},
+	{mutation{"readcache-widens", "a small read meets its neighbour's bad sector each time", "segment/readshared.go",
+		"s.sched.ticks + narrowTicks", "0"}, named("./segment", "TestBadSectorCostsItsNeighbourOnce")},
 	{mutation{"readcache-scan", "a scan that reads a block in pieces makes it hot", "internal/blockcache/shard.go",
 		"e.read&sectors != 0", "e.read != 0"}, named("./internal/blockcache", "TestHotSetBesideScan")},
 }

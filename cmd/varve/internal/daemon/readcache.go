@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -14,23 +15,42 @@ import (
 	"github.com/varvefs/varve/memory"
 )
 
-// leastReadCache is the bytes that read-ahead keeps however short memory is.
-const leastReadCache = 16 << 20
+const (
+	leastReadCache = 16 << 20 // bytes, however short memory is
+	leastPerDisk   = 8 << 20  // bytes for the read-ahead of a store with the least segment.Config.Buffers
+)
 
 // KeepReadCache is KeepMemory for a chunkserver. It also makes the read cache, of size bytes or the default if that
 // is 0, and shrinks it while memory is short. So several chunkservers on a host do not take more than it has.
-func KeepReadCache(ctx context.Context, size int64) (cache *blockcache.Cache, may func() int64, err error) {
-	var taken atomic.Int64
-	may = keepMemory(ctx, taken.Load, nil)
-	if cache, err = blockcache.New(min(cmp.Or(size, defaultReadCache(may())), memory.Available())); err != nil {
+func KeepReadCache(
+	ctx context.Context, size int64, disks int, log *slog.Logger,
+) (cache *blockcache.Cache, may func() int64, err error) {
+	var charged atomic.Int64
+	may = keepMemory(ctx, charged.Load, nil)
+	want := min(cmp.Or(size, max(defaultReadCache(may()), int64(disks)*leastPerDisk)), memory.Available())
+	if cache, err = newReadCache(want, cmp.Or(size, leastReadCache), blockcache.New); err != nil {
 		return nil, nil, fmt.Errorf("%w; set a smaller chunkd.read-cache", err)
 	}
+	if cache.Limit() < want {
+		log.Warn("read cache is smaller than its default: the kernel refuses more memory", "bytes", cache.Limit(), "default", want)
+	}
 	go checks.Poll(ctx.Done(), func() {
-		taken.Store(cache.Memory())
-		cache.SetLimit(readCacheLimit(taken.Load(), checks.SpareMemory()))
+		taken := cache.Memory()
+		charged.Store(max(taken-memory.Available()/4, 0)) // the heap's half leaves room for a quarter beside it
+		cache.SetLimit(max(readCacheLimit(taken, checks.SpareMemory()), cache.Needed()))
 	})
 	go followDropCaches(ctx, cache)
 	return cache, may, nil
+}
+
+// newReadCache makes a cache of size bytes. If the kernel refuses that, as it may with vm.overcommit_memory=2, it tries
+// smaller ones down to least.
+func newReadCache(size, least int64, create func(int64) (*blockcache.Cache, error)) (*blockcache.Cache, error) {
+	for ; ; size = max(size/8, least) {
+		if cache, err := create(size); err == nil || size <= least {
+			return cache, err
+		}
+	}
 }
 
 // followDropCaches empties the cache within a tenth of a second after a write to /proc/sys/vm/drop_caches. It takes

@@ -1,6 +1,27 @@
 package daemon
 
-import "testing"
+import (
+	"errors"
+	"syscall"
+	"testing"
+
+	"github.com/varvefs/varve/internal/blockcache"
+)
+
+func TestReadCacheWithoutOvercommit(t *testing.T) {
+	strict := func(size int64) (*blockcache.Cache, error) {
+		if size > 100<<20 {
+			return nil, syscall.ENOMEM
+		}
+		return blockcache.New(size)
+	}
+	if c, err := newReadCache(4<<30, leastReadCache, strict); err != nil || c.Limit() != 64<<20 {
+		t.Errorf("the default size does not fall to 64 MiB: %v", err)
+	}
+	if _, err := newReadCache(4<<30, 4<<30, strict); !errors.Is(err, syscall.ENOMEM) {
+		t.Errorf("a size that the operator has set ends with %v", err)
+	}
+}
 
 // TestReadCachesShareAHost: the default caches of eight chunkservers would take twice the memory of their host.
 func TestReadCachesShareAHost(t *testing.T) {
