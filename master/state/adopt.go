@@ -63,12 +63,26 @@ func (o *AdoptSuccessor) check(t Stripes) (at uint32, reserved []uint32, code st
 	if o.Overlay && (o.Ino == 0 || o.Whole == 0 || t.find(s.chunkFor(at)) == 0) {
 		return 0, nil, status.Invalid
 	}
-	if o.Whole != 0 {
-		reserved, code = t.reservedSlots(o.Whole)
-	} else {
-		reserved, code = o.NewStripe.check(t)
-	}
+	reserved, code = t.checkSuccessor(o.Whole, &o.NewStripe)
 	return at, reserved, code
+}
+
+// checkSuccessor finds the slot of the reserved chunk whole or, if that is 0, those of the parts of a stripe.
+func (t Stripes) checkSuccessor(whole chunk.ID, n *NewStripe) ([]uint32, status.Code) {
+	if whole != 0 {
+		return t.reservedSlots(whole)
+	}
+	return n.check(t)
+}
+
+// takeSuccessor makes a chunk, which is in no file yet, of what checkSuccessor has found.
+func (t Stripes) takeSuccessor(whole chunk.ID, n *NewStripe, reserved []uint32) uint32 {
+	if t.take(reserved...); whole != 0 {
+		return reserved[0]
+	}
+	to := t.freshChunk()
+	t.mut(t.add(to, n, reserved)).state |= stripeBare
+	return to
 }
 
 func (o *AdoptSuccessor) apply(s *State, _ *Entry, r *Result) {
@@ -82,12 +96,7 @@ func (o *AdoptSuccessor) apply(s *State, _ *Entry, r *Result) {
 	if s.leaseOf(at) != 0 {
 		s.unlease(at)
 	}
-	t.take(reserved...)
-	to := reserved[0]
-	if o.Whole == 0 {
-		to = t.freshChunk()
-		t.mut(t.add(to, &o.NewStripe, reserved)).state |= stripeBare
-	}
+	to := t.takeSuccessor(o.Whole, &o.NewStripe, reserved)
 	if o.Overlay {
 		t.clone(s.chunkFor(at), to)
 		t.mut(t.find(to)).state &^= stripeBare

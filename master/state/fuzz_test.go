@@ -52,6 +52,7 @@ func someOps() []Op {
 		&HealChunk{1, 2, 3, 4, true}, &RepairSnap{Substitute{Ino: 1}, 2}, &SnapAbove{CreateSnap{Root: 1, Name: "a"}},
 		&RequireTLS{true}, &BeginTerm{3, 17, true}, &ForgetUnknown{}, &StepClock{-5, 7}, &BeginDigest{},
 		&SeparateTrash{}, &RecoverFor{Recover{Entries: []TrashPlace{{2, 3}}}, TrashView{4, 5}}, &EvictOldest{[]inode.Ino{2}, 9, 3},
+		&AdoptPrefix{1, 2, 3, 4, NewStripe{2, 7, []chunk.ID{8, 9, 10}}},
 		&AdoptSuccessor{1, 2, 3, 4, 5, true, NewStripe{2, 7, []chunk.ID{8, 9, 10}}},
 		&ChangeKey{Step: KeyInstall, Old: auth.PublicKey{1}, New: auth.PublicKey{2}, Certificate: []byte{3}},
 		&AddCredential{"render", auth.PublicKey{1}, someRule}, &SetRule{"render", someRule}, &RetireKey{"render"},

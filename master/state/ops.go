@@ -92,6 +92,7 @@ var ops = [...]func() Op{
 	OpStepClock:      emptyOp[StepClock],
 	OpForgetUnknown:  emptyOp[ForgetUnknown],
 	OpAdoptSuccessor: emptyOp[AdoptSuccessor],
+	OpAdoptPrefix:    emptyOp[AdoptPrefix],
 
 	OpSetClass:    emptyOp[SetClass],
 	OpRemoveClass: emptyOp[RemoveClass],

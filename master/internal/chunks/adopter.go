@@ -16,7 +16,8 @@ import (
 // missing, it searches the unknown ones by their origins, again whenever there is a new occasion.
 //
 // A chunk that has the very bytes of a missing one goes to all its files. One that was written since goes only to the
-// file for which it was made, and of several the latest: those are adopted when the search has seen all.
+// file for which it was made, and of several the latest: those are adopted when the search has seen all. One that has
+// only the first bytes goes to the files that count no others.
 //
 // It also goes the other way, for stripes that are lost: see old_copies.go.
 type Adopter struct {
@@ -47,6 +48,9 @@ type search struct {
 	ready   []*successor
 	written map[position]*successor
 	running int // adoptions and questions
+
+	revoking map[*successor]bool // adoptions that need the capabilities on their files back
+	advanced time.Time           // when one of them last began, or anything was done
 }
 
 const (
@@ -56,13 +60,14 @@ const (
 
 	searchRetry     = 10 * time.Second // doubles with each failure, up to retryMost
 	awaitedFailures = 3
+	stalledAfter    = 2 * time.Second
 )
 
 func newAdopter(r *recoder, recovery *Recovery) *Adopter {
 	a := &Adopter{
 		term: r.term, servers: r.orders.servers, orders: r.orders, replicas: r.replicas, recovery: recovery, recoder: r,
 	}
-	r.replicas.searching = a.Searching
+	r.replicas.searching, r.replicas.stalled = a.Searching, a.stalled
 	return a
 }
 
@@ -73,6 +78,13 @@ func (a *Adopter) Searching() bool {
 		return a.search != nil
 	}
 	return a.searched != a.occasion() || a.failures < awaitedFailures && (a.search != nil || !a.retry.IsZero())
+}
+
+// stalled reports whether the search stands still while it waits for mounts. A read keeps its capability as long as it
+// waits for the search, so readers must then give up.
+func (a *Adopter) stalled() bool {
+	s := a.search
+	return s != nil && len(s.revoking) > 0 && a.host.Now().Sub(s.advanced) > stalledAfter
 }
 
 // occasion is what a search depends on: another may find more when that has changed.
@@ -116,7 +128,8 @@ func (a *Adopter) tick() {
 	} else if a.retry.IsZero() || a.host.Now().Before(a.retry) {
 		return
 	}
-	a.search, a.retry = &search{written: map[position]*successor{}, present: a.searched.present}, time.Time{}
+	a.search = &search{written: map[position]*successor{}, revoking: map[*successor]bool{}, present: a.searched.present}
+	a.retry = time.Time{}
 	a.search.walked, a.search.lostEnd = !a.wantsSuccessors(), !a.wantsOldCopies()
 	if old := &a.recovery.old; a.search.walked {
 		old.replaced = nil
@@ -156,7 +169,7 @@ func (a *Adopter) step() {
 		a.askForOldCopies()
 	case len(s.written) > 0:
 		s.ready = slices.SortedFunc(maps.Values(s.written), func(x, y *successor) int { return cmp.Compare(x.id, y.id) })
-		s.written = nil
+		clear(s.written)
 		a.step()
 	default:
 		if a.search = nil; s.failed {
@@ -171,6 +184,7 @@ func (a *Adopter) step() {
 func (a *Adopter) done(err error) {
 	a.search.failed = a.search.failed || err != nil
 	a.search.running--
+	a.search.advanced = a.host.Now()
 	a.step()
 }
 
@@ -242,14 +256,16 @@ func collect(found map[chunk.ID]*successor, server chunk.Server, reply *wire.Ori
 	}
 }
 
-// consider keeps a successor for which a file has use.
-func (a *Adopter) consider(k *successor) {
+// consider keeps a successor for which a file has use, and reports whether one has.
+func (a *Adopter) consider(k *successor) bool {
 	s, at := a.search, position{k.Ino, k.Index}
-	switch _, exact, ok := a.predecessor(k); {
+	switch _, has, ok := a.predecessor(k); {
 	case !ok || a.sources(k) == nil:
-	case exact:
+		return false
+	case has != matchNone:
 		s.ready = append(s.ready, k)
 	case s.written[at] == nil || s.written[at].Time < k.Time:
 		s.written[at] = k
 	}
+	return true
 }

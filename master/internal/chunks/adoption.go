@@ -31,22 +31,39 @@ func (k *successor) compare(other *successor) int {
 	return cmp.Or(cmp.Compare(k.version, other.version), cmp.Compare(k.writes, other.writes))
 }
 
-// predecessor finds the chunk that a successor is to replace, and tells whether it has that chunk's very bytes.
-func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) {
+// match is what a successor has of the bytes of its predecessor.
+type match uint8
+
+const (
+	matchNone   match = iota // they may have been written since
+	matchPrefix              // all that some files count: those that count more had left the chunk by then
+	matchAll
+)
+
+// predecessor finds the chunk that a successor is to replace.
+func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, has match, ok bool) {
 	st := a.host.State()
 	if k.coded != 0 {
 		c, _ = st.Chunk(k.coded)
 		valid, ok := a.restorable(&c)
-		return c, true, ok && valid == k.Valid
+		return c, matchAll, ok && valid == k.Valid
 	}
 	for _, r := range k.Replaces {
-		c, ok = st.Chunk(r.Chunk)
-		if ok && k.version == wire.PartVersion && c.Min <= r.Version && r.Version <= c.Version &&
-			k.Valid >= a.stripes().Extent(c.ID) {
-			return c, true, a.lost(&c)
+		switch c, ok = st.Chunk(r.Chunk); {
+		case !ok || k.version != wire.PartVersion || r.Version < c.Min || c.Version < r.Version:
+		case k.Valid >= a.stripes().Extent(c.ID):
+			return c, matchAll, a.lost(&c)
+		case a.lost(&c) && a.host.MastersHave(wire.Release6) && state.PrefixServes(st, c.ID, k.Valid):
+			return c, matchPrefix, true
 		}
 	}
-	ok = false
+	c, ok = a.inPlaceOf(k)
+	return c, matchNone, ok
+}
+
+// inPlaceOf finds the lost chunk at the place for which a successor was made.
+func (a *Adopter) inPlaceOf(k *successor) (c state.ChunkInfo, ok bool) {
+	st := a.host.State()
 	// Bytes that may differ are no substitute if they are from before the backup, if the file was written since the
 	// recovery, or while the chunk may be on a chunkserver that is away. Nor are they ever for a snapshot.
 	terms := state.TermsOf(st)
@@ -57,7 +74,7 @@ func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) 
 			return false
 		})
 	}
-	return c, false, ok && terms.BeforeLeap(c.ID) && a.lost(&c) && (k.Over == 0 || a.bears(c.ID, k.Over))
+	return c, ok && terms.BeforeLeap(c.ID) && a.lost(&c) && (k.Over == 0 || a.bears(c.ID, k.Over))
 }
 
 // lost reports whether a chunk cannot be read, and no mount writes it.
@@ -111,7 +128,7 @@ func (a *Adopter) sources(k *successor) [][]cloneOrder {
 // adopt has the copies of a successor cloned, and enters the clones. A copy that cannot be cloned is left out of the
 // next attempt.
 func (a *Adopter) adopt(k *successor) {
-	was, exact, ok := a.predecessor(k)
+	was, has, ok := a.predecessor(k)
 	groups := a.sources(k)
 	if !ok || groups == nil {
 		a.done(nil)
@@ -126,20 +143,15 @@ func (a *Adopter) adopt(k *successor) {
 			where.targets = append(where.targets, placement.Target{}) // it is rebuilt afterwards
 		}
 	}
-	job := &recoding{about: was.ID, done: func(err error, _ chunk.Server) { a.entered(k, err) }}
-	op := &state.AdoptSuccessor{Chunk: was.ID, Version: was.Version, Overlay: k.Over != 0}
-	if !exact {
-		op.Ino, op.Index = k.Ino, k.Index
+	job := &recoding{about: was.ID, done: func(err error, _ chunk.Server) { a.entered(k, has, err) }}
+	if has == matchNone {
 		job.touch = func() []inode.Ino { return []inode.Ino{k.Ino} }
 	}
 	job.entry = func(set *reservation, _ *wire.RecodeReply) (state.Op, error) {
-		if now, _, ok := a.predecessor(k); !ok || now.ID != was.ID {
+		if now, still, ok := a.predecessor(k); !ok || now.ID != was.ID || still < has {
 			return nil, errAbandoned
 		}
-		if op.Whole = set.ids[0]; k.K != 0 {
-			op.Whole, op.NewStripe = 0, state.NewStripe{K: k.K, Length: k.Length, Parts: set.ids}
-		}
-		return op, nil
+		return k.entry(&was, has, set.ids), nil
 	}
 	a.recoder.reservations.reserve(where, func(set *reservation, err error) {
 		if err != nil {
@@ -149,6 +161,9 @@ func (a *Adopter) adopt(k *successor) {
 		sources, list := slices.Concat(groups...), k.clones(groups, set.ids)
 		a.recoder.origins.clone(list, digestLimit, func(errs []error) {
 			if cmp.Or(errs...) == nil {
+				if has == matchNone {
+					a.search.revoking[k], a.search.advanced = true, a.host.Now()
+				}
 				a.recoder.enter(job, set, nil)
 				return
 			}
@@ -163,6 +178,22 @@ func (a *Adopter) adopt(k *successor) {
 			a.adopt(k)
 		})
 	})
+}
+
+// entry makes the entry that puts the clones of a successor, with their numbers, in the place of a chunk.
+func (k *successor) entry(was *state.ChunkInfo, has match, numbers []chunk.ID) state.Op {
+	whole, made := numbers[0], state.NewStripe{}
+	if k.K != 0 {
+		whole, made = 0, state.NewStripe{K: k.K, Length: k.Length, Parts: numbers}
+	}
+	if has == matchPrefix {
+		return &state.AdoptPrefix{Chunk: was.ID, Version: was.Version, Valid: k.Valid, Whole: whole, NewStripe: made}
+	}
+	op := &state.AdoptSuccessor{Chunk: was.ID, Version: was.Version, Whole: whole, Overlay: k.Over != 0, NewStripe: made}
+	if has == matchNone {
+		op.Ino, op.Index = k.Ino, k.Index
+	}
+	return op
 }
 
 // clones completes the orders for the sources of a successor. The clones have its origin, for the next restore.
@@ -185,12 +216,14 @@ func (k *successor) clones(groups [][]cloneOrder, numbers []chunk.ID) (list []cl
 	return list
 }
 
-// entered ends an adoption.
-func (a *Adopter) entered(k *successor, err error) {
+// entered ends an adoption. A prefix may still be of use to the file for which it was made, if that was truncated.
+func (a *Adopter) entered(k *successor, has match, err error) {
+	delete(a.search.revoking, k)
 	if err == nil {
 		a.adopted++
 	}
-	if err == nil && len(k.failed) == 0 {
+	wanted := err == nil && has == matchPrefix && a.consider(k)
+	if err == nil && !wanted && len(k.failed) == 0 {
 		for _, id := range append(k.Parts, k.id) {
 			a.replicas.plan.Unknown().Remove(id)
 		}

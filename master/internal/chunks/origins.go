@@ -105,7 +105,7 @@ func (o *origins) converted(was *state.ChunkInfo, m *wire.Recode, length uint32,
 		}
 		o.clone(list, digestLimit, func(errs []error) { done(cmp.Or(errs...)) })
 	}
-	if !o.unwritten(was) {
+	if !o.unwritten(was, from.Valid) {
 		write()
 		return
 	}
@@ -122,13 +122,13 @@ func (o *origins) converted(was *state.ChunkInfo, m *wire.Recode, length uint32,
 	})
 }
 
-// unwritten reports whether a chunk still has the bytes with which a conversion may have made it.
-func (o *origins) unwritten(c *state.ChunkInfo) bool {
+// unwritten reports whether the first valid bytes of a chunk are still those with which a conversion may have made it.
+func (o *origins) unwritten(c *state.ChunkInfo, valid uint32) bool {
 	if !c.Coded {
 		return c.Version == wire.PartVersion
 	}
 	t, ok := o.stripes().Of(c.ID)
-	return ok && c.Bare && t.Hidden == nil && t.Valid == t.Length
+	return ok && c.Bare && t.Hidden == nil && t.Valid >= min(t.Length, valid)
 }
 
 // rebuilt gives the parts that a rebuild has made the numbers of the lacking ones, in one step on each chunkserver. So a

@@ -27,6 +27,7 @@ type Replicas struct {
 
 	awaitsCoding func(chunk.ID) bool // see placement.CodingView
 	searching    func() bool         // see Adopter.Searching
+	stalled      func() bool         // see Adopter.stalled
 	classes      *ClassCensus
 }
 

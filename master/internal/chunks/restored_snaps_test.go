@@ -164,3 +164,47 @@ func TestSalvageKeepsSnapsAndFilesApart(t *testing.T) {
 		}
 	}
 }
+
+// The lost history keeps only what the shorter files count of a chunk. They all get that, and the longer one no zeros.
+func TestRestoreAdoptsAPrefix(t *testing.T) {
+	for name, rules := range map[string][3]string{ // in the backup, with the longer file, and without it
+		"trimmed":           {"2", "2", "2"},
+		"coded":             {"2", "2", "ec(2,1)"},
+		"recoded":           {"ec(2,1)", "ec(2,1)", "ec(3,1)"},
+		"made copies":       {"ec(2,1)", "ec(2,1)", "2"},
+		"coded and recoded": {"2", "ec(2,1)", "ec(3,1)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := originCluster(t, 5, "2", rules[0])
+			convert := func(rule string) {
+				c.defineRoot("2", rule)
+				c.pass(2 * (stripeDelay + 2*time.Second))
+			}
+			first := c.written(fileSize)
+			second, third := c.share(first), c.share(first)
+			c.truncate(second, fileSize/2)
+			c.truncate(third, fileSize/2)
+			long := c.inNewSnap(first)
+			c.truncate(first, fileSize/2)
+			short := []inode.Ino{first, second, third, c.inNewSnap(second), c.inNewSnap(third)}
+			c.truncate(third, fileSize/4)
+			convert(rules[0])
+			backup := c.backup()
+			convert(rules[1])
+			c.dropSnapOf(long)
+			for _, ino := range short[3:] {
+				c.dropSnapOf(ino)
+			}
+			convert(rules[2])
+			c.restore(backup)
+			for _, ino := range short {
+				if loc := c.first(ino); !c.readable(ino) || loc.Chunk != c.first(first).Chunk {
+					t.Errorf("inode %v has %+v", ino, loc)
+				}
+			}
+			if c.readable(long) || c.Unknown.Count() > 0 {
+				t.Errorf("the longer file has %+v; %d chunks are unknown", c.first(long), c.Unknown.Count())
+			}
+		})
+	}
+}

@@ -119,7 +119,7 @@ func (r *Replicas) gone(loc *wire.ChunkLoc) bool {
 	}
 	degraded := loc.Stripe != nil &&
 		slices.ContainsFunc(loc.Stripe.Parts, func(p wire.Part) bool { return len(p.Replicas) == 0 })
-	return (degraded || !Readable(loc)) && !r.servers.Missing() && !r.searching()
+	return (degraded || !Readable(loc)) && !r.servers.Missing() && (!r.searching() || r.stalled())
 }
 
 // partSize estimates the bytes of a part.

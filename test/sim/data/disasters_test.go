@@ -4,6 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/test/sim/seed"
 )
@@ -199,5 +202,58 @@ func TestDegradedReadMeetsWrongParity(t *testing.T) {
 		s.require(s.stats.Stripes[wrongParts] > 0, "a read has decoded from the wrong part")
 		parts[0].h.powerOn()
 		s.remove(r)
+	})
+}
+
+// When the longer file has left the chunk, the cluster codes only what the two others count.
+func TestShorterSharersAreCodedAfterBackup(t *testing.T) {
+	for name, leave := range map[string]func(*site, *record){
+		"written":   func(s *site, r *record) { s.must("write", s.write(r, 1, 1)) },
+		"truncated": func(s *site, r *record) { s.truncate(r, 100) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			playDisaster(t, func(s *site) {
+				long := s.restedFile(twoCopies)
+				short := s.snapshot(long)
+				s.truncate(short, 10022)
+				regrown := s.snapshot(short)
+				s.truncate(regrown, len(long.data))
+				s.Sleep(noticed)
+				old := s.backUp()
+				leave(s, long)
+				s.setClass(long, smallCode)
+				s.setClass(regrown, smallCode)
+				s.code(short)
+				s.restore(old)
+			})
+		})
+	}
+}
+
+// The master needs R back to give a file newer bytes, and a read keeps R until it has bytes or hears that they are lost.
+func TestReadWaitsForTheAdoptionOfItsFile(t *testing.T) {
+	playDisaster(t, func(s *site) {
+		r := s.restedFile(twoCopies)
+		old := s.backUp()
+		s.must("write", s.write(r, 0, 1))
+		s.code(r)
+		s.rollBack(old)
+		s.recoverMaster(0)
+		s.must("read", s.try(patience, func(m *mount) error {
+			f := m.file(r.ino)
+			s.must("acquire", f.enter(inode.R))
+			defer f.proto.Leave(inode.R)
+			for ; ; s.Sleep(beat) {
+				loc, _, err := f.locate(uint32(r.base / chunk.Size))
+				s.require(loc.Stripe == nil, "the read begins before the adoption")
+				if f.layout.Invalidate(loc); err != nil || readplan.Lost(&loc) {
+					return err
+				}
+			}
+		}))
+		s.Sleep(noticed)
+		s.must("second read", s.try(patience, func(m *mount) error {
+			return m.file(r.ino).fetchOnce(r.base, make([]byte, pageSize))
+		}))
 	})
 }
