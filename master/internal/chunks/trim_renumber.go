@@ -13,6 +13,7 @@ import (
 // A trim changes neither the number nor the version of a copy. But a backup of the metadata may have a snapshot that
 // counts the trimmed bytes, and would read zeros after a restore. So in a cluster that has ever had a snapshot, a chunk
 // that was cut first gets a new number, as by a conversion, and its origin says how much of the old one it has.
+// The same holds for a chunk that all files but one have left: a backup may have a longer one of them.
 // For a writer that comes sooner the renumberer does so.
 
 // maxRenumbering bounds the chunks that are getting a new number at once.
@@ -35,10 +36,12 @@ func (t *trimmer) mayTrim(k *state.ChunkInfo, bytes uint32) bool {
 
 // needsNumber reports whether the copies of a chunk must keep more than the bytes that count while it has its number.
 func (t *trimmer) needsNumber(id chunk.ID, bytes uint32) bool {
-	if !state.SnapsOf(t.host.State()).MayCountCut(id) {
+	st := t.host.State()
+	left := state.IsCut(st, id) && state.WasShared(st, id) && t.host.MastersHave(wire.Release6)
+	if !left && !state.SnapsOf(st).MayCountCut(id) {
 		return false
 	}
-	k, _ := t.host.State().Chunk(id)
+	k, _ := st.Chunk(id)
 	return t.numberedAt[id] != bytes || k.Version != wire.PartVersion
 }
 

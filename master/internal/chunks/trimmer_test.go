@@ -86,7 +86,31 @@ func TestTrimKeepsWhatAnyFileCounts(t *testing.T) {
 	c.truncate(third, 0)
 	c.wantSizes(5000, 5000)
 	c.overwrite(second, 5000) // it gets a clone
+	c.pass(2 * trimEvery)
+	c.loc = c.first(c.ino) // with a new number
 	c.wantSizes(100, 100)
+}
+
+// The longer file has left the chunk by a write. With the trimmed copies it would read zeros after a restore.
+func TestRestoredCloneGetsNoTrimmedCopy(t *testing.T) {
+	c := originCluster(t, 3, "2", "2")
+	for _, s := range c.servers {
+		s.more |= wire.Trims
+	}
+	long := c.written(fileSize)
+	short := c.share(long)
+	c.truncate(short, 100)
+	backup := c.backup()
+	c.pass(time.Second)
+	c.overwrite(long, fileSize)
+	c.pass(5 * trimEvery)
+	c.restore(backup)
+	for ino, want := range map[inode.Ino]uint32{long: fileSize, short: 100} {
+		loc := c.first(ino)
+		if len(loc.Replicas) == 0 || c.server(loc.Replicas[0].Server).copies[loc.Chunk].size != want {
+			t.Errorf("inode %d has no copy of %d bytes: %+v", ino, want, loc)
+		}
+	}
 }
 
 func TestTrimKeepsWhatASnapshotIsStillToCopy(t *testing.T) {
