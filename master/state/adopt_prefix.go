@@ -43,6 +43,12 @@ func PrefixServes(s *State, id chunk.ID, bytes uint32) bool {
 	return slot != 0 && len(servedBy(s, slot, bytes)) > 0
 }
 
+// PrefixFits reports whether some file counts exactly the first bytes of a chunk.
+func PrefixFits(s *State, id chunk.ID, bytes uint32) bool {
+	slot := s.chunkOf(id)
+	return slot != 0 && (bytes == 0 || len(servedBy(s, slot, bytes)) > len(servedBy(s, slot, bytes-1)))
+}
+
 // servedBy lists the slots of the places that count no more of a chunk than its first bytes.
 func servedBy(s *State, of, bytes uint32) (slots []uint32) {
 	look := func(slot uint32) bool {

@@ -259,7 +259,8 @@ func collect(found map[chunk.ID]*successor, server chunk.Server, reply *wire.Ori
 // consider keeps a successor for which a file has use, and reports whether one has.
 func (a *Adopter) consider(k *successor) bool {
 	s, at := a.search, position{k.Ino, k.Index}
-	switch _, has, ok := a.predecessor(k); {
+	_, has, ok := a.predecessor(k)
+	switch k.queued = has; {
 	case !ok || a.sources(k) == nil:
 		return false
 	case has != matchNone:

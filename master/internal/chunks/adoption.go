@@ -24,6 +24,8 @@ type successor struct {
 	servers []chunk.Server // that have a whole chunk at that version, with so many writes
 	failed  []cloneOrder   // the copies that could not be cloned
 	coded   chunk.ID       // of an old copy: the chunk that was made of it
+	queued  match          // as which it waits for its adoption
+	surplus bool           // as a prefix, it has bytes that none of the adopting files counts
 }
 
 // compare orders two copies of one chunk by how much was written to them.
@@ -134,6 +136,11 @@ func (a *Adopter) adopt(k *successor) {
 		a.done(nil)
 		return
 	}
+	if has == matchNone && k.queued != matchNone { // a later successor may have precedence now
+		a.consider(k)
+		a.done(nil)
+		return
+	}
 	where := &layout{whole: k.K == 0, rule: was.Rule}
 	for _, group := range groups {
 		for _, o := range group {
@@ -151,6 +158,7 @@ func (a *Adopter) adopt(k *successor) {
 		if now, still, ok := a.predecessor(k); !ok || now.ID != was.ID || still < has {
 			return nil, errAbandoned
 		}
+		k.surplus = has == matchPrefix && !state.PrefixFits(a.host.State(), was.ID, k.Valid)
 		return k.entry(&was, has, set.ids), nil
 	}
 	a.recoder.reservations.reserve(where, func(set *reservation, err error) {
@@ -217,12 +225,13 @@ func (k *successor) clones(groups [][]cloneOrder, numbers []chunk.ID) (list []cl
 }
 
 // entered ends an adoption. A prefix may still be of use to the file for which it was made, if that was truncated.
+// It stays unknown while it may be the last copy of bytes of a longer file.
 func (a *Adopter) entered(k *successor, has match, err error) {
 	delete(a.search.revoking, k)
 	if err == nil {
 		a.adopted++
 	}
-	wanted := err == nil && has == matchPrefix && a.consider(k)
+	wanted := err == nil && has == matchPrefix && (a.consider(k) || k.surplus || !a.search.present)
 	if err == nil && !wanted && len(k.failed) == 0 {
 		for _, id := range append(k.Parts, k.id) {
 			a.replicas.plan.Unknown().Remove(id)

@@ -208,3 +208,21 @@ func TestRestoreAdoptsAPrefix(t *testing.T) {
 		})
 	}
 }
+
+// The successor may be made for either file, and is the only copy of the longer one's bytes.
+func TestAdoptedPrefixKeepsLongerFilesBytes(t *testing.T) {
+	for long := range 2 {
+		c := originCluster(t, 5, "2", "2")
+		first := c.written(fileSize)
+		files := []inode.Ino{first, c.share(first)}
+		c.truncate(files[1-long], fileSize/4)
+		backup := c.backup()
+		c.truncate(files[long], fileSize/2)
+		c.defineRoot("2", "ec(2,1)")
+		c.pass(2 * (stripeDelay + 2*time.Second))
+		c.restore(backup)
+		if !c.readable(files[1-long]) || !c.readable(files[long]) && c.Unknown.Count() == 0 {
+			t.Errorf("file %d is the longer one; the files have %+v and %+v", long, c.first(files[0]), c.first(files[1]))
+		}
+	}
+}

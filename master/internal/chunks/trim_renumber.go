@@ -59,10 +59,11 @@ func (t *trimmer) renumber(k state.ChunkInfo, bytes uint32) {
 	}
 	t.renumbering++
 	var number chunk.ID
+	shared := state.WasShared(t.host.State(), k.ID) // each further clone would else cost it one of its origins
 	job := t.converter.begin(k, stripe.Geometry{}, order, func(_ uint32, err error, _ chunk.Server) {
 		if t.renumbering--; err != nil {
 			t.host.After(copyRetry, func() { t.add(k.ID) })
-		} else if state.SnapsOf(t.host.State()).MayCountCut(number) {
+		} else if shared || state.SnapsOf(t.host.State()).MayCountCut(number) {
 			t.numberedAt[number] = bytes
 		}
 	})

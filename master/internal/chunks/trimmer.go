@@ -35,7 +35,7 @@ type trimmer struct {
 
 	// See mayTrim.
 	converter   *Converter
-	numberedAt  map[chunk.ID]uint32 // the bytes that counted then, of chunks that a new number has left marked
+	numberedAt  map[chunk.ID]uint32 // the bytes that counted then, of chunks with a new number that may be marked again
 	renumbering int
 }
 
