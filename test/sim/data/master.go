@@ -199,9 +199,9 @@ func (r *masterRun) Send(msgs []*raftpb.Message) {
 			if to.id != m.GetTo() || to == r.h {
 				continue
 			}
-			copied := proto.Clone(m).(*raftpb.Message)
+			copied, q := proto.Clone(m).(*raftpb.Message), to.run // a connection ends with its process
 			w.After(w.latency(), func() {
-				if q := to.run; q != nil && !w.cut(r.h.host, to.host) {
+				if q != nil && q == to.run && !w.cut(r.h.host, to.host) {
 					q.After(0, func() {
 						r.fail(q.log.Step(copied))
 						q.wakeDriver()
