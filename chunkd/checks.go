@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/varvefs/varve/internal/checks"
@@ -12,6 +13,9 @@ import (
 // failures lists the health checks that fail, of the server and of its disks that serve.
 func (s *Server) failures() []checks.Failure {
 	list := s.checks.Failures()
+	if err := s.ssd.failure(); err != nil {
+		list = append(list, checks.Failure{Kind: checks.SSD, Disk: s.ssd.path, Cause: fmt.Sprintf("%.250s", err)})
+	}
 	for _, d := range s.shelf.all() {
 		for _, f := range d.checks.Failures() {
 			if f.Disk = d.path; d.failure.Load() == nil {

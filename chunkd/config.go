@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/blockcache"
 
@@ -48,6 +49,11 @@ type Config struct {
 	// ReadCache is shared by the stores of all hard disks; nil: each has a small one of its own.
 	ReadCache *blockcache.Cache
 
+	// SSD is an existing directory, or a device, for the log and the second-level read cache of the hard disks; empty:
+	// none. SSDSize is the bytes to use there; 0: four fifths of the room.
+	SSD     string
+	SSDSize uint64
+
 	// State is a directory outside the disks, in which the server notes their mount points; empty: it does not.
 	State string
 
@@ -75,6 +81,8 @@ type Config struct {
 
 	opening      func(dir string) // for tests: called before a store is opened
 	strangerTime time.Duration    // for which a connection lives whose credential shows no token; default 10 s
+	ssdDisk      engine.Disk      // for tests: takes the place of the directory SSD
+	ssdWait      time.Duration    // longest wait of Start for the SSD; default 15 s
 
 	// Keys takes the place of Key, and follows a change of the cluster key.
 	Keys *auth.Keyring
@@ -143,6 +151,7 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.DialTimeout, 2*time.Second)
 	def(&c.StopTimeout, 3*time.Second)
 	def(&c.strangerTime, 10*time.Second)
+	def(&c.ssdWait, 15*time.Second)
 	return c, nil
 }
 

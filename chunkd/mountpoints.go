@@ -63,16 +63,24 @@ func (m mountPoints) note(dir string) error {
 	return nil
 }
 
-// check refuses an empty directory that lies where a disk used to be mounted.
-func (m mountPoints) check(dir string) error {
+// unmounted returns the place at or above a directory where a disk used to be mounted, and is not; "": there is none.
+func (m mountPoints) unmounted(dir string) string {
 	for at := range ancestors(dir) {
 		if m == "" || isMountPoint(at) {
 			break
 		}
 		if _, err := os.Stat(m.file(at)); err == nil {
-			return fmt.Errorf("there is nothing in it, and a disk belongs on %s: %w If it is lost, take it out of chunkd.dirs; "+
-				"to store chunks there all the same, create the file %s", at, errNotMounted, filepath.Join(dir, newDiskName))
+			return at
 		}
+	}
+	return ""
+}
+
+// check refuses an empty directory that lies where a disk used to be mounted.
+func (m mountPoints) check(dir string) error {
+	if at := m.unmounted(dir); at != "" {
+		return fmt.Errorf("there is nothing in it, and a disk belongs on %s: %w If it is lost, take it out of chunkd.dirs; "+
+			"to store chunks there all the same, create the file %s", at, errNotMounted, filepath.Join(dir, newDiskName))
 	}
 	return nil
 }

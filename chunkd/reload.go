@@ -22,6 +22,9 @@ var errTakenOut = errors.New("it was taken out of the configuration")
 // what has become of each.
 func (s *Server) Reload(dirs []string) error {
 	list, err := parseDirs(dirs)
+	if err == nil {
+		err = s.cfg.checkSSD(list)
+	}
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ type Server struct {
 	log      *slog.Logger
 	met      *meters
 	shelf    *shelf
+	ssd      *ssd
 	intake   intake
 	fence    *fence
 	mark     marker
@@ -78,6 +79,9 @@ func Start(cfg Config) (*Server, error) {
 	if err == nil {
 		cfg.Dirs = dirs.paths()
 		cfg, err = cfg.withDefaults()
+	}
+	if err == nil {
+		err = cfg.checkSSD(dirs)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("chunkserver: %w", err)

@@ -149,9 +149,12 @@ func (s *Server) identify(found []*examination) error {
 var ErrNoDisk = errors.New("no disk can be used")
 
 // openDisks opens the disks at the start. It fails only if none can be used; others that cannot count as failed.
-func (s *Server) openDisks(dirs dirList) error {
+func (s *Server) openDisks(dirs dirList) (err error) {
 	s.shelf = newShelf()
 	s.shelf.roles.dirs = dirs
+	if s.ssd, err = openSSD(&s.cfg); err != nil {
+		return err
+	}
 	found := s.examineAll()
 	if err := s.identify(found); err != nil {
 		for _, e := range found { // all have ended
@@ -232,6 +235,9 @@ func (s *Server) closeDisks() error {
 	err := s.shelf.close()
 	for end := time.Now().Add(s.cfg.StopTimeout); s.intake.running.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(2 * time.Millisecond)
+	}
+	if err := s.ssd.close(s.cfg.StopTimeout); err != nil { // the disks do not need it any more
+		s.log.Warn("SSD is not closed in good order", "dir", s.ssd.path, "err", err)
 	}
 	return err
 }

@@ -58,6 +58,7 @@ var (
 	ErrClosed     = errors.New("file or disk is closed")
 	ErrMisaligned = errors.New("offset, length or buffer is not a multiple of 4096 bytes")
 	ErrRange      = errors.New("operation reaches beyond the end of the file")
+	ErrInUse      = errors.New("in use") // by another process, which has opened the directory or device
 )
 
 // Op is one asynchronous operation. The caller fills Kind, Buf, Off and Done, keeps

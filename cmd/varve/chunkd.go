@@ -102,6 +102,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
 		Encrypt: encryption[f.Chunkd.EncryptData], State: f.Chunkd.State, ReadCache: cache,
+		SSD: f.Chunkd.SSD, SSDSize: uint64(f.Chunkd.SSDSize),
 		Addresses: f.Chunkd.Addresses, ClusterNetwork: prefixes(f.Chunkd.ClusterNetwork),
 	})
 	if err != nil {

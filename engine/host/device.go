@@ -35,7 +35,7 @@ func OpenDevice(path string, log *slog.Logger) (*File, error) {
 		fd, err = openAgain(path, flags&^unix.O_DIRECT)
 	}
 	if err == unix.EBUSY {
-		return fail(errors.New("the device is in use: mounted, part of something else, or opened by another process"))
+		return fail(fmt.Errorf("the device is %w: mounted, part of something else, or opened by another process", engine.ErrInUse))
 	}
 	if err != nil {
 		return fail(err)
@@ -57,7 +57,7 @@ func openAgain(path string, flags int) (fd int, err error) {
 func deviceSize(fd int, block bool) (int64, error) {
 	if !block {
 		if err := again(func() error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) }); err == unix.EWOULDBLOCK {
-			return 0, errors.New("the file is in use by another process (it is locked)")
+			return 0, fmt.Errorf("the file is %w by another process (it is locked)", engine.ErrInUse)
 		} else if err != nil {
 			return 0, err
 		}

@@ -68,7 +68,7 @@ func (d *Dir) prepare(log *slog.Logger) error {
 	}
 	if err := again(func() error { return unix.Flock(d.lock, unix.LOCK_EX|unix.LOCK_NB) }); err != nil {
 		if err == unix.EWOULDBLOCK {
-			return fmt.Errorf("%s is in use by another process (its %s is locked)", d.path, lockName)
+			return fmt.Errorf("%s is %w by another process (its %s is locked)", d.path, engine.ErrInUse, lockName)
 		}
 		return &fs.PathError{Op: "lock", Path: filepath.Join(d.path, lockName), Err: err}
 	}

@@ -30,6 +30,7 @@ const (
 	Prepare    Kind = "prepare"
 	Clean      Kind = "clean"
 	DiskList   Kind = "disk-list"
+	SSD        Kind = "ssd"
 )
 
 type check struct {
@@ -79,6 +80,8 @@ var all = []check{
 	{kind: Prepare, tolerant: true, text: "keeps failing to prepare segments", remedy: seeDisk},
 	{kind: Clean, tolerant: true, text: "keeps failing to reclaim the space of segments", remedy: seeDisk},
 	{kind: DiskList, text: "cannot store the list of its disks", remedy: seeDisk + " Then restart the chunkserver."},
+	{kind: SSD, text: "cannot use its SSD",
+		remedy: "The hard disks serve without it, more slowly. Mount or replace it, or remove chunkd.ssd; then restart the chunkserver."},
 }
 
 // Explain says what fails and why, in words that follow the name of the daemon, and what to do about it.

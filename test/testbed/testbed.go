@@ -47,6 +47,14 @@ func SmallSegments() []string {
 	return []string{fmt.Sprint("VARVE_CHUNKD_SEGMENT_SIZE=", seeds.Count(4<<20, 0))}
 }
 
+// UseSSDs makes the disks of the chunkservers that Up starts count as hard disks, and gives each server an SSD.
+func (c *Cluster) UseSSDs() {
+	c.Env = append(c.Env, "VARVE_CHUNKD_DISK_KIND=hdd", "VARVE_CHUNKD_SSD="+c.SSD(""), "VARVE_CHUNKD_SSD_SIZE=64MiB")
+}
+
+// SSD is the directory of that SSD for a chunkserver, such as chunkd1.
+func (c *Cluster) SSD(server string) string { return filepath.Join(c.Dir, "ssd", server) }
+
 // AddHost switches on a host with these files. All hosts of a cluster are in one /24 network.
 func (c *Cluster) AddHost(name, addr string, files map[string]string) (h *lan.Host, err error) {
 	if c.LAN == nil {

@@ -111,8 +111,8 @@ func (r *masterRole) Run(ctx context.Context, log *slog.Logger, ready func()) er
 
 type serverRole struct {
 	Options
-	Dirs         []string
-	Addr, Master string
+	Dirs                 []string
+	Addr, Master, SSDDir string
 }
 
 func (r *serverRole) start(log *slog.Logger) (*chunkd.Server, error) {
@@ -122,6 +122,12 @@ func (r *serverRole) start(log *slog.Logger) (*chunkd.Server, error) {
 	}
 	if r.Light {
 		cfg.SegmentSize = 1 << 20
+	}
+	if r.SSD {
+		cfg.DiskKind = "hdd"
+	}
+	if r.SSDDir != "" {
+		cfg.SSD, cfg.SSDSize = r.SSDDir, 64<<20
 	}
 	if r.Tune != nil {
 		r.Tune(&cfg)

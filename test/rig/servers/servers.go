@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -35,6 +36,7 @@ type Options struct {
 	Limit   uint64 // bytes of each disk; default 2 GiB
 	Backend string // as in chunkd.Config
 	Light   bool   // as in master.Config, and segments of 1 MiB: a new disk reserves 16 of them
+	SSD     bool   // the disks count as hard disks, and each chunkserver has an SSD of 64 MiB
 
 	SessionLease time.Duration // default 5 s
 	SessionKeep  time.Duration // as in master.Config
@@ -68,6 +70,7 @@ type Server struct {
 	Addr   string
 	Master string // where it looks for the master
 	Dirs   []string
+	SSDDir string // with Options.SSD
 
 	Local            *chunkd.Server // while a local one runs
 	*process.Process                // of any other
@@ -100,6 +103,10 @@ func Start(t testing.TB, o Options) *Cluster {
 		s := &Server{Addr: ports.Free(t), Master: c.ServerAddr, c: c, name: fmt.Sprint("chunkd", i)}
 		for d := range o.Disks {
 			s.Dirs = append(s.Dirs, filepath.Join(c.dir, fmt.Sprint(s.name, "-disk", d)))
+		}
+		if o.SSD {
+			s.SSDDir = filepath.Join(c.dir, s.name+"-ssd")
+			c.must(os.Mkdir(s.SSDDir, 0o700))
 		}
 		c.Servers = append(c.Servers, s)
 		s.Start()
@@ -180,7 +187,7 @@ func (c *Cluster) KillMaster() { c.master.Kill() }
 // Start starts the chunkserver, also again after it was stopped or killed.
 func (s *Server) Start() {
 	s.c.t.Helper()
-	r := &serverRole{s.c.Options, s.Dirs, s.Addr, s.Master}
+	r := &serverRole{s.c.Options, s.Dirs, s.Addr, s.Master, s.SSDDir}
 	if s.c.Options.LocalServers {
 		s.Local = startLocal(s.c, s.name, r.start)
 	} else {

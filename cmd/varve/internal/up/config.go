@@ -214,10 +214,17 @@ func masterChildren(a arguments, p addresses) []child {
 	return []child{first, second, third}
 }
 
+// chunkdChild is a chunkserver. If the environment names an SSD, it gets a directory of its own there.
 func chunkdChild(a arguments, p addresses, i int) child {
 	name := fmt.Sprintf("chunkd%d", i+1)
-	return child{name: name, order: 2, args: []string{"chunkd", "--config", filepath.Join(a.dir, "daemons.toml"),
+	c := child{name: name, order: 2, args: []string{"chunkd", "--config", filepath.Join(a.dir, "daemons.toml"),
 		"--dirs", filepath.Join(a.dir, name), "--listen", p.Data[i], "--http", p.Metrics[i]}}
+	if ssd := os.Getenv("VARVE_CHUNKD_SSD"); ssd != "" {
+		ssd = filepath.Join(ssd, name)
+		_ = os.MkdirAll(ssd, 0o700) // the chunkserver reports a directory that is missing
+		c.args = append(c.args, "--ssd", ssd)
+	}
+	return c
 }
 
 func mountChild(a arguments) child {

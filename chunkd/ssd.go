@@ -1,0 +1,222 @@
+package chunkd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/engine/open"
+	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/units"
+	"github.com/varvefs/varve/segment"
+)
+
+// The files on the SSD.
+const (
+	logName   = "wal"
+	cacheName = "read-cache"
+)
+
+const (
+	leastSSD   = 64 << 20 // bytes
+	largestLog = 1 << 30  // bytes
+)
+
+// ssd is the SSD that serves a server's hard disks as log and as second level of the read cache. It is opened before the
+// stores and closed after them. Its fields are constant.
+type ssd struct {
+	path string      // "": the server has none
+	disk engine.Disk // nil: it has none, or cannot use it...
+	err  error       // ...for this reason
+
+	logSize, cacheSize int64 // bytes
+}
+
+// ssdRefusal is a mistake in the settings. It stops the start, which a fault of the SSD does not.
+type ssdRefusal struct{ error }
+
+func refuseSSD(format string, a ...any) error { return ssdRefusal{fmt.Errorf(format, a...)} }
+
+// checkSSD refuses settings of the SSD that are wrong whatever it holds.
+func (c *Config) checkSSD(dirs dirList) error {
+	switch _, listed := dirs.find(c.SSD); {
+	case c.SSD == "" && c.SSDSize != 0:
+		return errors.New("chunkd.ssd-size is set, and chunkd.ssd is not; name the SSD's directory, or remove the size")
+	case c.SSD == "":
+		return nil
+	case c.SSDSize != 0 && c.SSDSize < leastSSD:
+		return fmt.Errorf("chunkd.ssd-size is %s; it must be at least %s", units.Bytes(c.SSDSize), units.Bytes(leastSSD))
+	case listed:
+		return fmt.Errorf("chunkd.ssd %s is in chunkd.dirs, too; give the SSD a directory of its own", c.SSD)
+	}
+	return nil
+}
+
+// openSSD opens the SSD of the settings. Its error is a refusal; an SSD that is missing, fails or hangs has ssd.err.
+func openSSD(cfg *Config) (*ssd, error) {
+	if cfg.SSD == "" {
+		return new(ssd), nil
+	}
+	opened, abandoned := make(chan *ssd), make(chan struct{})
+	go func() {
+		d := &ssd{path: cfg.SSD}
+		if err := d.open(cfg); err != nil {
+			_ = d.close(cfg.StopTimeout) // err says more
+			d = &ssd{path: cfg.SSD, err: datadir.Explain(err, cfg.SSD)}
+		}
+		select {
+		case opened <- d:
+		case <-abandoned:
+			_ = d.close(cfg.StopTimeout) // it was never used
+		}
+	}()
+	var d *ssd
+	select {
+	case d = <-opened:
+	case <-time.After(cfg.ssdWait):
+		close(abandoned)
+		d = &ssd{path: cfg.SSD, err: fmt.Errorf("it is not open after %v", cfg.ssdWait)}
+	}
+	switch {
+	case errors.As(d.err, new(ssdRefusal)):
+		return d, fmt.Errorf("chunkd.ssd %s: %w", d.path, d.err)
+	case d.err != nil:
+		cfg.Log.Warn("SSD cannot be used; the server goes on without it", "dir", d.path, "err", d.err)
+	default:
+		cfg.Log.Info("SSD serves", "dir", d.path, "log", units.Bytes(uint64(d.logSize)), "cache", units.Bytes(uint64(d.cacheSize)))
+	}
+	return d, nil
+}
+
+// open does all that may wait for the SSD.
+func (d *ssd) open(cfg *Config) error {
+	if err := d.openDisk(cfg); err != nil {
+		return err
+	}
+	size, err := d.size(cfg)
+	if err != nil {
+		return err
+	}
+	d.logSize = min(size/4, largestLog) &^ (1<<20 - 1)
+	d.cacheSize = size - d.logSize
+	return nil
+}
+
+// openDisk opens the directory or device. It makes no directory, which would be on the system's disk after a typing error.
+func (d *ssd) openDisk(cfg *Config) (err error) {
+	if cfg.ssdDisk != nil {
+		d.disk = cfg.ssdDisk
+		return nil
+	}
+	info, err := os.Stat(d.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return errors.New("there is no such directory or device; mount the SSD, or make the directory")
+	} else if err != nil {
+		return err
+	}
+	for _, dir := range cfg.Dirs {
+		if sameFile(info, dir) {
+			return refuseSSD("it is %s of chunkd.dirs; give the SSD a directory of its own", dir)
+		}
+	}
+	if err := datadir.Check(d.path); err != nil {
+		return ssdRefusal{err}
+	}
+	points := mountPoints(cfg.State)
+	if at := points.unmounted(d.path); at != "" && vacant(d.path) && !saidNew(d.path) {
+		return fmt.Errorf("nothing is mounted on %s; to use the directory all the same, create the file %s",
+			at, filepath.Join(d.path, newDiskName))
+	}
+	if d.disk, err = open.Open(d.path, cfg.Backend, cfg.Log); errors.Is(err, engine.ErrInUse) {
+		return refuseSSD("%w; chunkservers that share an SSD need a directory each", err)
+	} else if err != nil {
+		return err
+	}
+	if err := points.note(d.path); err != nil {
+		cfg.Log.Warn("the SSD's mount point is not recorded; make chunkd.state writable", "dir", d.path, "err", err)
+	}
+	if medium, why, _ := open.Medium(d.path, open.Auto); medium == engine.HDD {
+		cfg.Log.Warn("chunkd.ssd seems to be on a hard disk, which makes the server slower", "dir", d.path, "why", why)
+	}
+	return nil
+}
+
+// sameFile reports whether a path leads to a file. A hard disk that hangs does not hold up the SSD.
+func sameFile(info fs.FileInfo, path string) bool {
+	same := make(chan bool, 1)
+	go func() {
+		other, err := os.Stat(path)
+		same <- err == nil && os.SameFile(info, other)
+	}()
+	select {
+	case is := <-same:
+		return is
+	case <-time.After(100 * time.Millisecond):
+		return false
+	}
+}
+
+// size is how many bytes of the SSD the server may use.
+func (d *ssd) size(cfg *Config) (int64, error) {
+	names, err := d.disk.List()
+	if err != nil {
+		return 0, err
+	}
+	if slices.Contains(names, segment.SuperblockName) {
+		return 0, refuseSSD("it holds a store of chunks; give the SSD a directory of its own")
+	}
+	var own uint64
+	for _, name := range names {
+		switch name {
+		case newDiskName:
+			err = d.disk.Remove(name)
+		case logName, cacheName:
+			var f engine.File
+			if f, err = d.disk.Open(name); err == nil {
+				own, err = own+uint64(f.Size()), f.Close()
+			}
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	_, free, err := d.disk.Space()
+	if err != nil {
+		return 0, err
+	}
+	room, want := own+free, cfg.SSDSize
+	if want == 0 {
+		want = max(room/5*4, leastSSD)
+	}
+	if want > room && own == 0 {
+		return 0, refuseSSD("it has room for %s, not for %s; free some, or set a smaller chunkd.ssd-size (%s at least)",
+			units.Bytes(room), units.Bytes(want), units.Bytes(leastSSD))
+	} else if want > room { // other files have filled it since the last start, and the disks may need its log
+		cfg.Log.Warn("SSD has less room than chunkd.ssd-size", "dir", d.path, "room", units.Bytes(room))
+		want = max(room/5*4, own)
+	}
+	return int64(want), nil
+}
+
+// failure says why the server does not use its SSD, or a part of it.
+func (d *ssd) failure() error { return d.err }
+
+// close waits no longer than so long for an SSD that hangs.
+func (d *ssd) close(wait time.Duration) error {
+	if d.disk == nil {
+		return nil
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- d.disk.Close() }()
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(wait):
+		return fmt.Errorf("it hangs for more than %v", wait)
+	}
+}

@@ -1,0 +1,130 @@
+package chunkd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/wire"
+)
+
+// ssdConfig is a server with a hard disk and an SSD.
+func ssdConfig(t *testing.T, m *testMaster) Config {
+	cfg := testConfig(t, m)
+	cfg.DiskKind, cfg.SSD, cfg.SSDSize = "hdd", t.TempDir(), leastSSD
+	return cfg
+}
+
+// ssdFailure is what a server reports of its SSD; "": nothing.
+func ssdFailure(s *Server) string {
+	for _, f := range s.failures() {
+		if f.Kind == checks.SSD {
+			text, _ := f.Explain()
+			return text
+		}
+	}
+	return ""
+}
+
+func TestSSDRefusals(t *testing.T) {
+	running := ssdConfig(t, nil)
+	server := startWith(t, running)
+	stopped := testConfig(t, nil)
+	link := filepath.Join(t.TempDir(), "link")
+	if err := errors.Join(startWith(t, stopped).Close(), os.Symlink(stopped.Dirs[0], link)); err != nil {
+		t.Fatal(err)
+	}
+	for want, change := range map[string]func(*Config){
+		"chunkd.ssd is not":        func(c *Config) { c.SSD = "" },
+		"must be at least 64":      func(c *Config) { c.SSDSize = 800 },
+		"smaller chunkd.ssd-size":  func(c *Config) { c.SSDSize = 1 << 60 },
+		"is in chunkd.dirs, too":   func(c *Config) { c.SSD = c.Dirs[0] + "/" },
+		"of chunkd.dirs":           func(c *Config) { c.SSD, c.Dirs = link, stopped.Dirs },
+		"holds a store":            func(c *Config) { c.SSD = stopped.Dirs[0] },
+		"in use by another proces": func(c *Config) { c.SSD = running.SSD },
+	} {
+		cfg := ssdConfig(t, nil)
+		change(&cfg)
+		if s, err := Start(cfg); err == nil {
+			t.Errorf("%s: the server starts, and closes with %v", want, s.Close())
+		} else if !strings.Contains(err.Error(), want) {
+			t.Errorf("%v; want %q", err, want)
+		}
+	}
+	if err := server.Reload(append(running.Dirs, running.SSD)); err == nil {
+		t.Error("a reload makes a disk of the SSD")
+	}
+	if err := server.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if why := ssdFailure(startWith(t, running)); why != "" {
+		t.Errorf("after a restart it %s", why)
+	}
+}
+
+// stuckDisk does not list its files until a channel is closed.
+type stuckDisk struct {
+	engine.Disk
+	until <-chan struct{}
+}
+
+func (d stuckDisk) List() ([]string, error) {
+	<-d.until
+	return d.Disk.List()
+}
+
+func TestStartWithoutItsSSD(t *testing.T) {
+	m := newMaster(t)
+	for want, change := range map[string]func(*Config){
+		"no such directory": func(c *Config) { c.SSD += "/gone" },
+		"nothing is mounted": func(c *Config) {
+			c.State = t.TempDir()
+			if err := os.WriteFile(mountPoints(c.State).file(c.SSD), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"closed": func(c *Config) {
+			c.ssdDisk = sim.New(sim.Config{})
+			_ = c.ssdDisk.Close()
+		},
+		"not open after": func(c *Config) {
+			c.ssdDisk, c.ssdWait = stuckDisk{sim.New(sim.Config{}), t.Context().Done()}, time.Millisecond
+		},
+	} {
+		cfg := ssdConfig(t, m)
+		change(&cfg)
+		s := startWith(t, cfg)
+		ready(t, s)
+		use(t, s).write(wire.Write{Chunk: 1, Create: true, Sync: true}, []byte("data"))
+		if why := ssdFailure(s); !strings.Contains(why, want) || !strings.Contains(why, cfg.SSD) {
+			t.Errorf("the server reports %q; want %q", why, want)
+		}
+	}
+}
+
+func TestSSDSizes(t *testing.T) {
+	const mib = 1 << 20
+	for _, c := range []struct{ capacity, own, setting, want int64 }{
+		{capacity: 1000 * mib, want: 800 * mib},
+		{capacity: 1000 * mib, own: 200 * mib, want: 800 * mib},
+		{capacity: 1000 * mib, own: 200 * mib, setting: 1000 * mib, want: 1000 * mib},
+		{capacity: 200 * mib, own: 200 * mib, setting: 800 * mib, want: 200 * mib},
+	} {
+		d := ssd{disk: sim.New(sim.Config{Capacity: c.capacity})}
+		if c.own > 0 {
+			if _, err := d.disk.Create(logName, c.own); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, err := d.size(&Config{SSDSize: uint64(c.setting), Log: testLog}); got != c.want || err != nil {
+			t.Errorf("%+v: %d bytes, %v", c, got, err)
+		}
+		_ = d.disk.Close()
+	}
+}
