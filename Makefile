@@ -129,7 +129,7 @@ test-race: needs build
 # Cuts the power, breaks disks and lets them lie: every short sequence of changes with far more
 # crash states than "make test", and random runs for TIME. A failure prints how to replay it.
 torture:
-	VARVE_TORTURE=$(TIME) GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^(TestCrashEverywhere|TestCrashDuringReuse|TestStorm)$$' ./segment
+	VARVE_TORTURE=$(TIME) GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^(TestCrashEverywhere|TestCrashDuringReuse|TestCrashWithWAL|TestStorm)$$' ./segment
 
 # Runs whole clusters in simulation, one from each seed: masters that are elected, and clusters with
 # user data, in turn with credentials, erasure codes and disasters. A failure prints how to replay it.

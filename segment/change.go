@@ -25,8 +25,9 @@ func (s *Store) Sync(ids []chunk.ID) error {
 				f.prompt = true
 			}
 			if f != nil && (len(frames) == 0 || frames[len(frames)-1] != f) {
-				s.frames.want(f)
-				frames = append(frames, f)
+				if frames = append(frames, f); !s.wal.serves(f) {
+					s.frames.want(f)
+				}
 			}
 		}
 	}
@@ -36,7 +37,7 @@ func (s *Store) Sync(ids []chunk.ID) error {
 		return err
 	}
 	for _, f := range frames {
-		if err := (Ticket{f}).wait(false); err != nil {
+		if err := (Ticket{f}).wait(orInWAL); err != nil {
 			return err
 		}
 	}
@@ -62,7 +63,7 @@ func (fl *frameLog) frameOf(r *record) *frame {
 // anew. At version 0 it is not Info.Open. Errors: status.NoChunk.
 func (s *Store) SetVersion(id chunk.ID, v chunk.Version) error {
 	s.mu.Lock()
-	f, err := s.logState(id, func(r *record, e *entry) error {
+	f, err := s.frames.logState(id, func(r *record, e *entry) error {
 		if r == nil || !r.alive() {
 			return status.Errorf(status.NoChunk, "chunk %v", id)
 		}
@@ -79,19 +80,10 @@ func (s *Store) SetVersion(id chunk.ID, v chunk.Version) error {
 	if err != nil {
 		return err
 	}
-	return Ticket{f}.Wait()
+	return Ticket{f}.wait(promptly)
 }
 
-// logState logs an entry that fill completes; it may refuse. mu is held.
-func (s *Store) logState(id chunk.ID, fill func(*record, *entry) error) (*frame, error) {
-	f, err := s.frames.logState(id, fill)
-	if err == nil {
-		s.frames.want(f)
-	}
-	return f, err
-}
-
-// logState is Store.logState for an entry whose frame may wait for more. mu is held.
+// logState logs an entry that fill completes; it may refuse. Its frame waits for more. mu is held.
 func (fl *frameLog) logState(id chunk.ID, fill func(*record, *entry) error) (*frame, error) {
 	s := fl.s
 	f, _, err := s.reserve(&part{chunk: id}, true, 0, 0)
@@ -127,7 +119,7 @@ func (s *Store) Delete(ids []chunk.ID) error {
 	}
 	s.unlock()
 	for f := range frames {
-		if err := (Ticket{f}).wait(false); err != nil {
+		if err := (Ticket{f}).wait(0); err != nil {
 			return err
 		}
 	}

@@ -30,6 +30,8 @@
 // streams, shares flushes and reads ahead, and a scheduler gives these jobs the disk in turn: see sched.go.
 // What it reads stays in the read cache (package blockcache), which all its readers but the scrubber use: readshared.go.
 //
+// With an SSD (Config.WAL) a hard disk acknowledges small writes from a write-ahead log: walwrite.go.
+//
 // Parts. The index (index.go), the writing end of the log (log.go), the free segments (pool.go), the
 // scheduler (sched.go), the picker of victims, the cleaner, the merger, the defragmenter, the scrubber and the checkpointer each have their own state.
 //
@@ -52,6 +54,7 @@
 //	operations   write.go read.go readmany.go change.go places.go maprange.go ledger.go import.go repair.go lost.go verify*.go
 //	the format   format.go super.go mark.go seal.go pages.go saved.go legacy.go
 //	the log      log.go frame.go batch.go gather.go
+//	on an SSD    walwrite.go walreplay.go walformat.go
 //	segments     segs.go chunklist.go pool.go free.go spare.go containers.go room.go
 //	the index    index.go directory.go extent.go packed.go cache.go load.go rebuild.go slab.go bitset.go
 //	checkpoints  checkpoint.go snapshot.go rows.go

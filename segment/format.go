@@ -20,6 +20,7 @@ const (
 
 	formatVersion = 1
 	formatClones  = 2 // of a superblock: format 1 with shared bytes
+	formatWAL     = 3 // of a superblock: format 1 or 2, and the store depends on a write-ahead log or has lost one
 
 	magicFrame   = 0x46565256 // "VRVF"
 	magicTrailer = 0x54565256 // "VRVT"
@@ -77,6 +78,7 @@ type header struct {
 	durable     [heads]mark
 	time        int64  // nanoseconds since 1970
 	repeated    uint16 // names at the end of the header block: chunks of the head's frame before
+	walRecord   uint64 // number of the last record of the write-ahead log that was durable, 0: none
 }
 
 // nameOf is how a header repeats a chunk of the frame before it.
@@ -159,6 +161,7 @@ func (h *header) put(b []byte) uint32 {
 	}
 	le.PutUint64(b[128:], uint64(h.time))
 	le.PutUint16(b[136:], h.repeated)
+	le.PutUint64(b[144:], h.walRecord)
 	h.sum = chunk.Sum(b[:headerSize])
 	le.PutUint32(b[8:], h.sum)
 	return h.sum
@@ -184,6 +187,7 @@ func (h *header) get(b []byte) {
 	}
 	h.time = int64(le.Uint64(b[128:]))
 	h.repeated = le.Uint16(b[136:])
+	h.walRecord = le.Uint64(b[144:])
 }
 
 // decodeHeader reads and checks a header block by itself: whether it belongs to this

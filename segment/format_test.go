@@ -183,7 +183,7 @@ func TestSuperFormat(t *testing.T) {
 	if got, err := decodeSuper(b, 2); err != nil || !reflect.DeepEqual(got, s) || le.Uint32(b[12:]) != 2 {
 		t.Fatalf("with clones: decoded %+v of format %d, %v", got, le.Uint32(b[12:]), err)
 	}
-	le.PutUint32(b[12:], formatClones+1)
+	le.PutUint32(b[12:], formatWAL+1)
 	clear(b[8:12])
 	le.PutUint32(b[8:], chunk.Sum(b))
 	if _, err := decodeSuper(b, 2); !errors.Is(err, errFormat) {

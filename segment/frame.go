@@ -44,6 +44,7 @@ type frame struct {
 	readers  int  // reads that copy out of buf
 	seal     bool // seal of a segment, no entries
 	data     bool // an entry has payload
+	direct   bool // an entry must not go to the write-ahead log, and so none after it can
 	loose    bool // seal of a retired segment: nobody waits for it, and it may fail
 	hurry    bool // somebody waits for it: it leaves as soon as it may
 	closed   bool // takes no more entries
@@ -167,7 +168,8 @@ func (fl *frameLog) close(h *head) {
 	f.seq = h.seq
 	g := f.seg
 	hd := header{head: h.n, used: f.used, inline: f.inline, size: size, entries: f.count, disk: s.diskID, seg: g.n, off: f.off,
-		incarnation: g.incarnation, seq: f.seq, lsn: f.lsn, previous: g.previous, repeated: f.repeated, time: time.Now().UnixNano()}
+		incarnation: g.incarnation, seq: f.seq, lsn: f.lsn, previous: g.previous, repeated: f.repeated, time: time.Now().UnixNano(),
+		walRecord: s.wal.durable()}
 	for i := range fl.heads {
 		hd.durable[i] = fl.heads[i].durable
 	}
@@ -225,6 +227,7 @@ func (fl *frameLog) filled(f *frame) {
 	if f.filling > 0 {
 		return
 	}
+	fl.s.sched.stale = fl.s.sched.hdd // a record of the write-ahead log may have waited for it
 	switch {
 	case f.finished: // the disk failed meanwhile
 		f.release()
@@ -365,6 +368,18 @@ func (fl *frameLog) answer(f *frame, err error) {
 	}
 }
 
+// awaited reports whether callers wait for a frame. mu is held.
+func (f *frame) awaited() bool { return f.waits != nil || len(f.then) > 0 }
+
+// handOver lets the callers that wait for a frame wait for another one. mu is held.
+func (f *frame) handOver(to *frame) {
+	for f.waits != nil {
+		w := f.waits
+		f.waits, w.next, to.waits = w.next, to.waits, w
+	}
+	f.then, to.then = nil, append(to.then, f.then...)
+}
+
 // release gives the buffer back once the frame has ended and neither the engine nor
 // anybody else uses it. That of a frame that never became durable stays: it is all there
 // is of what it holds. mu is held.
@@ -384,10 +399,17 @@ func (f *frame) release() {
 type Ticket struct{ f *frame }
 
 // Wait returns when the write is durable, or the error that keeps it from becoming so.
-func (t Ticket) Wait() error { return t.wait(true) }
+func (t Ticket) Wait() error { return t.wait(promptly | orInWAL) }
 
-// wait is Wait. prompt: see frame.
-func (t Ticket) wait(prompt bool) error {
+// waitFlags say how a caller waits for a frame.
+type waitFlags uint8
+
+const (
+	promptly waitFlags = 1 << iota // see frame.prompt
+	orInWAL                        // the write-ahead log will do
+)
+
+func (t Ticket) wait(how waitFlags) error {
 	t, err := t.logged()
 	if t.f == nil {
 		return err
@@ -400,13 +422,19 @@ func (t Ticket) wait(prompt bool) error {
 		return err
 	}
 	w := waiters.Get().(*waiter)
-	w.next, t.f.waits, t.f.prompt = t.f.waits, w, t.f.prompt || prompt
-	s.frames.want(t.f)
+	f, idle := t.f, s.wait
+	if how&orInWAL != 0 && s.wal.serves(f) {
+		f, idle = s.wal.nextRecord(), s.await
+	} else {
+		f.prompt = f.prompt || how&promptly != 0
+		s.frames.want(f)
+	}
+	w.next, f.waits = f.waits, w
 	s.unlock()
 	if s.step != nil {
 		s.mu.Lock()
-		for !t.f.finished {
-			s.wait()
+		for len(w.done) == 0 {
+			idle()
 		}
 		s.unlock()
 	}
@@ -432,19 +460,24 @@ func (t Ticket) then(fn func(error), more bool) {
 	}
 	s := t.f.store
 	s.mu.Lock()
-	if !t.f.finished {
-		t.f.then, t.f.prompt = append(t.f.then, fn), true
-		if more && !s.sched.hdd {
-			s.frames.gathering.Store(true)
-		} else {
-			s.frames.want(t.f)
-		}
+	if t.f.finished {
+		err = t.f.err
 		s.unlock()
+		fn(err)
 		return
 	}
-	err = t.f.err
-	s.unlock()
-	fn(err)
+	defer s.unlock()
+	if s.wal.serves(t.f) {
+		record := s.wal.nextRecord()
+		record.then = append(record.then, fn)
+		return
+	}
+	t.f.then, t.f.prompt = append(t.f.then, fn), true
+	if more && !s.sched.hdd {
+		s.frames.gathering.Store(true)
+	} else {
+		s.frames.want(t.f)
+	}
 }
 
 // unlock gives up mu and does what was queued under it.

@@ -150,7 +150,7 @@ func (imp *Import) logCommit() (*frame, error) {
 	})
 	s.index.unpin(imp.id)
 	if err == nil {
-		f.then = append(f.then, imp.switched)
+		f.then, f.direct = append(f.then, imp.switched), true
 		s.frames.gathering.Store(true) // the cleaner may come to wait for it
 	}
 	return f, err

@@ -78,6 +78,8 @@ type (
 		Created    time.Time `json:"created"`
 		Mark       string    `json:"mark,omitempty"`
 		Stamp      uint32    `json:"stamp,omitempty"`
+		WAL        string    `json:"wal,omitempty"`
+		WALLost    bool      `json:"wal_lost,omitempty"`
 	}
 	tableView struct {
 		Generation uint64       `json:"table_generation"`
@@ -190,7 +192,10 @@ func (p *inspector) object(v any) {
 func (p *inspector) superblock() {
 	s := &p.super
 	v := superView{s.generation, s.format(), fmt.Sprintf("%016x", s.id.Disk), s.id.Server.String(), s.id.Cluster, s.epoch, s.lsn, s.segment, s.perFile,
-		s.containers, time.Unix(0, s.created).UTC(), "", s.stamp}
+		s.containers, time.Unix(0, s.created).UTC(), "", s.stamp, "", s.wal.lost}
+	if s.wal.id != 0 {
+		v.WAL = fmt.Sprintf("%016x", s.wal.id)
+	}
 	if s.mark != (chunk.Mark{}) {
 		v.Mark = s.mark.String()
 	}
@@ -205,6 +210,12 @@ func (p *inspector) superblock() {
 	}
 	if v.Stamp != 0 {
 		p.printf("  stamp %d\n", v.Stamp)
+	}
+	if v.WAL != "" {
+		p.printf("  not stopped cleanly: the write-ahead log %s on the SSD may have writes that this disk lacks\n", v.WAL)
+	}
+	if v.WALLost {
+		p.printf("  a write-ahead log was lost, and the master has not checked the copies yet\n")
 	}
 }
 

@@ -91,6 +91,19 @@ func (l Ledger) SetStamp(stamp uint32) error {
 	return l.Store.changeSuper(func(p *super) { p.stamp = stamp })
 }
 
+// LogLost reports whether the store was opened after a crash without the write-ahead log that it depended on. Any chunk
+// may then be an earlier state of itself, whatever the stamp says. It holds across restarts, until ClearLogLost.
+func (l Ledger) LogLost() bool {
+	l.Store.mu.Lock()
+	defer l.Store.mu.Unlock()
+	return l.Store.super.wal.lost
+}
+
+// ClearLogLost notes durably that the loss has been dealt with.
+func (l Ledger) ClearLogLost() error {
+	return l.Store.changeSuper(func(p *super) { p.wal.lost = false })
+}
+
 // Written reports whether an open chunk has changed since the last call, or may have before the store was opened. Those
 // changes are durable when it returns, so a stamp that is set afterwards stands for them.
 func (l Ledger) Written() bool {

@@ -29,7 +29,7 @@ type root struct {
 const (
 	rootAt      = 344 // byte of the superblock
 	changedAt   = rootAt + checkpointSize + 12
-	changedMost = (scrubAt - changedAt) / 4
+	changedMost = (walAt - changedAt) / 4
 	anySegment  = noSegment
 )
 
@@ -52,7 +52,7 @@ func (r *root) put(b []byte) {
 func (r *root) get(b []byte) error {
 	*r = root{chain: le.Uint32(b[rootAt+checkpointSize:]), inexact: b[rootAt+checkpointSize+4]&1 != 0}
 	n := int(le.Uint32(b[changedAt-4:]))
-	if n > changedMost {
+	if n > (scrubAt-changedAt)/4 { // as many as releases up to 0.5.0 wrote
 		return fmt.Errorf("%d changed segments", n)
 	}
 	for i := range n {

@@ -100,6 +100,7 @@ func (s *Store) dispatch() {
 	d := &s.sched
 	for d.stale {
 		d.stale = false
+		s.wal.pump()
 		for i := range s.frames.heads {
 			s.frames.offerFrames(&s.frames.heads[i])
 		}
@@ -117,6 +118,7 @@ func (s *Store) age() bool {
 		return false
 	}
 	s.frames.hurryOld()
+	s.wal.tick()
 	s.ahead.shared.tick(s.sched.ticks)
 	return s.gathered.rested(s.sched.ticks) != nil
 }

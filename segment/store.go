@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/segment/internal/fdcache"
 	"github.com/varvefs/varve/status"
 )
@@ -41,6 +42,10 @@ type Config struct {
 	// Cache is the read cache, which stores may share. That of an SSD does not use it. nil: the store of a hard disk
 	// has one of its own, half as large as Buffers.
 	Cache *blockcache.Cache
+
+	// WAL is an SSD on which the store of a hard disk keeps a write-ahead log, so that small writes are durable sooner. Stores
+	// may share it. After a crash, Open needs the same one, or Ledger.LogLost is set. After Close the disk is whole by itself.
+	WAL *wal.Device
 
 	// Scrub is the time in which the whole store is read and checked, again and again; 0:
 	// never. What was done survives a restart.
@@ -135,6 +140,7 @@ type Store struct {
 	sched    scheduler
 	gathered gatherer
 	ahead    readPlanner
+	wal      walWriter
 
 	health health
 	short  shortage
@@ -237,6 +243,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s.short.began = make(chan struct{}, 1)
 	s.frames.s, s.picker.s, s.cleaner.s, s.scrub.s = s, s, s, s
+	s.wal.s, s.wal.device = s, cfg.WAL
 	s.defrag = defragmenter{s: s, seeks: defragSeeks}
 	s.merger = merger{s: s, mergeable: make(map[chunk.ID]struct{}), crowded: make(map[chunk.ID]time.Time)}
 	s.checkpoints, s.loading = checkpointer{s: s, resident: cmp.Or(cfg.resident, usualResident)}, make(map[chunk.ID]bool)
@@ -276,6 +283,11 @@ func Open(cfg Config) (*Store, error) {
 		}
 		go s.prepareLoop()
 		s.wakeKeeper()
+	}
+	if err := s.openWAL(&cfg); err != nil {
+		s.Abandon(err)
+		_ = s.Close() // it has the same error
+		return nil, fmt.Errorf("open segment store: %w", err)
 	}
 	return s, nil
 }
@@ -499,10 +511,11 @@ func (s *Store) Close() error {
 			s.log.Warn("no checkpoint at the end", "disk", fmt.Sprintf("%016x", s.diskID), "error", err)
 		}
 	}
+	detached := s.wal.detach()
 	s.mu.Lock()
 	close(s.events)
 	s.unlock()
-	return errors.Join(cmp.Or(err, unlogged), s.closeFiles())
+	return errors.Join(cmp.Or(err, unlogged, detached), s.closeFiles())
 }
 
 // drain waits until nothing is in flight and returns why the disk failed, if it has.

@@ -51,6 +51,7 @@ type super struct {
 	clones     bool   // the log may have shared bytes
 	scrub      scrubMark
 	root       root
+	wal        walState
 }
 
 func (s *super) put(b []byte, copy int) {
@@ -70,6 +71,9 @@ func (s *super) put(b []byte, copy int) {
 	s.scrub.put(b)
 	le.PutUint32(b[stampAt:], s.stamp)
 	s.root.put(b)
+	if s.format() == formatWAL {
+		s.wal.put(b, s.clones)
+	}
 	le.PutUint64(b[64:], s.lsn)
 	le.PutUint64(b[72:], uint64(s.created))
 	le.PutUint32(b[80:], uint32(len(s.id.Cluster)))
@@ -82,7 +86,10 @@ func (s *super) put(b []byte, copy int) {
 
 // format is the number that keeps versions away that do not know what is in the log.
 func (s *super) format() uint32 {
-	if s.clones {
+	switch {
+	case s.wal != walState{}:
+		return formatWAL
+	case s.clones:
 		return formatClones
 	}
 	return formatVersion
@@ -109,8 +116,8 @@ func decodeSuper(b []byte, copy int) (super, error) {
 		return s, fmt.Errorf("checksum of the superblock is %08x, it says %08x", sum, le.Uint32(b[8:]))
 	}
 	format := le.Uint32(b[12:])
-	if format != formatVersion && format != formatClones {
-		return s, fmt.Errorf("format %d, this program knows %d and %d: %w", format, formatVersion, formatClones, errFormat)
+	if format < formatVersion || format > formatWAL {
+		return s, fmt.Errorf("format %d, this program knows %d to %d: %w", format, formatVersion, formatWAL, errFormat)
 	}
 	if c := le.Uint32(b[16:]); c != uint32(copy) {
 		return s, fmt.Errorf("copy %d of the superblock lies where copy %d belongs", c, copy)
@@ -128,6 +135,9 @@ func decodeSuper(b []byte, copy int) (super, error) {
 	s.mark = chunk.Mark{Term: le.Uint64(b[markAt:]), Index: le.Uint64(b[markAt+8:])}
 	s.scrub.get(b)
 	s.stamp = le.Uint32(b[stampAt:])
+	if format == formatWAL {
+		s.clones = s.wal.get(b)
+	}
 	return s, s.root.get(b)
 }
 

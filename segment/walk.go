@@ -34,6 +34,8 @@ type found struct {
 	known    bool          // the checkpoint has all that it tells
 	rivals   []*found      // segments opened later that have frames of the same numbers
 	durable  [heads]claim  // how far its frames know the heads to be durable
+
+	walRecord uint64 // the highest of its frames
 }
 
 // claim is what a frame says of a head: that it was durable up to a mark when the frame
@@ -48,7 +50,7 @@ func (c claim) newer(o claim) bool { return c.seq > o.seq || c.seq == o.seq && c
 
 // witness takes in what a frame knows of the heads.
 func (fd *found) witness(f *foundFrame) {
-	fd.tells = fd.tells || f.tells
+	fd.tells, fd.walRecord = fd.tells || f.tells, max(fd.walRecord, f.walRecord)
 	for i, m := range f.durable {
 		if c := (claim{m, f.lsn}); m.seq > 0 && c.newer(fd.durable[i]) {
 			fd.durable[i] = c

@@ -38,6 +38,9 @@ type Write struct {
 	// Background counts the write as repair. The caller calls Repair.Yield first, if it can wait.
 	Background bool
 
+	// Direct keeps the write out of the write-ahead log: it is durable when the store's own disk has it.
+	Direct bool
+
 	// More says that other writes follow at once: the frame waits for them, until it is full, a write
 	// without More has joined it, somebody has to wait for the store, Push is called, or a second has passed.
 	More bool
@@ -185,7 +188,8 @@ func (s *Store) write(w *Write) (f *frame, kept bool, err error) {
 
 // partOf is all of a data write.
 func (s *Store) partOf(w *Write) part {
-	p := part{chunk: w.Chunk, off: w.Off, data: w.Data, sums: w.Sums, beside: w.Beside, more: w.More, gathered: w.gathered, bulk: w.Len >= min(bulkSize, s.partMax)}
+	p := part{chunk: w.Chunk, off: w.Off, data: w.Data, sums: w.Sums, beside: w.Beside, more: w.More, gathered: w.gathered,
+		direct: w.Direct, bulk: w.Len >= min(bulkSize, s.partMax)}
 	if p.bulk && w.Len <= s.partMax && (w.Off|w.Len)&edgeMask == 0 && len(w.Room) == HeadRoom+len(w.Data) && engine.Aligned(w.Room) {
 		p.room, p.done = w.Room, w.Done
 	}
@@ -202,6 +206,7 @@ type part struct {
 	bulk  bool
 	more  bool // see Write.More
 
+	direct   bool // see Write.Direct
 	gathered bool // it comes out of a stream
 	deletes  bool // it ends the chunk, whose stream need not be logged
 
@@ -241,6 +246,7 @@ func (s *Store) writeParts(p *part, fill func(entry) (entry, error)) (*frame, er
 			return last, err
 		}
 		s.log1(f, &e, p.sums[:pieces])
+		f.direct = f.direct || p.direct
 		if p.spare(n) > 0 {
 			s.logBeside(f, &p.beside, e.version)
 		}
@@ -315,6 +321,7 @@ func (s *Store) writeZero(w *Write) (*frame, error) {
 	}
 	e.writes = writesAfter(r, w, 1)
 	s.log1(f, &e, nil)
+	f.direct = f.direct || w.Direct || w.What == WriteTrim // a lost trim would uncover bytes of a chunk that is not open
 	s.frames.want(f)
 	return f, nil
 }
@@ -524,6 +531,7 @@ func (f *frame) undo(pos, n uint32, pieces int) {
 // accordingly. mu is held.
 func (s *Store) log1(f *frame, e *entry, sums []uint32) {
 	f.add(e, sums[:e.pieces()]) // those of shared bytes are where these were logged
+	f.direct = f.direct || !replayable(e)
 	r := s.index.make(e.chunk)
 	if e.flags&flagMoved == 0 {
 		r.head, r.seq = f.head.n, f.head.seq+1

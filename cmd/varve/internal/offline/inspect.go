@@ -51,7 +51,16 @@ func InspectCommand() *cobra.Command {
 	}
 	index.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	index.Flags().StringVar(&one, "chunk", "", "print this chunk only")
-	c.AddCommand(seg, index, streamCommand(), mountCommand(), mooseFSCommand(),
+	log := &cobra.Command{
+		Use:   "wal FILE",
+		Short: "print a write-ahead log that a crash has left on a chunkserver's SSD",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return segment.InspectWAL(args[0], c.OutOrStdout(), asJSON)
+		},
+	}
+	log.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	c.AddCommand(seg, index, log, streamCommand(), mountCommand(), mooseFSCommand(),
 		&cobra.Command{
 			Use:   "changelog DIR",
 			Short: "print the changelog of a master's or metalogger's directory, a line an operation",

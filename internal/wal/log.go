@@ -1,0 +1,136 @@
+package wal
+
+import (
+	"crypto/rand"
+	"errors"
+	"slices"
+
+	"github.com/varvefs/varve/engine"
+)
+
+// Log is the writing end of one hard disk's log: a ring of records, of which one at a time is being written. Writes that
+// arrive meanwhile share the next record.
+type Log struct {
+	device *Device
+	file   engine.File
+	id     uint64
+
+	next    uint64 // number of the next record
+	durable uint64 // number of the last one that was written
+	tag     uint64 // of the last one that was begun
+	live    []span // the records that must not be overwritten, oldest first; the last one always is among them
+	needed  int    // so many at the end of live are not released
+}
+
+// span is where a record lies.
+type span struct {
+	off, size int64
+	tag       uint64
+}
+
+// newID draws the identity of a log, which is not 0. Users cannot know it, so their data never passes for a record.
+func newID() (id uint64) {
+	for b := make([]byte, 8); id == 0; id = le.Uint64(b) {
+		_, _ = rand.Read(b) // it never fails
+	}
+	return id
+}
+
+// format writes zeros over the file, so that no later write changes the file system's metadata, and then an empty record.
+func (l *Log) format() error {
+	if err := l.file.Zero(0, l.file.Size()); err != nil {
+		return err
+	}
+	if err := l.device.do(l.file, engine.Sync, nil, 0); err != nil {
+		return err
+	}
+	op, _ := l.Begin(0, 0, func([]byte) {})
+	op.Err = l.device.do(l.file, op.Kind, op.Buf, op.Off)
+	l.Release(0)
+	return l.End(op)
+}
+
+// ID tells this log from all others, also from earlier ones of the same disk.
+func (l *Log) ID() uint64 { return l.id }
+
+// File is where the operations from Begin are submitted.
+func (l *Log) File() engine.File { return l.file }
+
+// Durable is the number of the last record that is on the SSD.
+func (l *Log) Durable() uint64 { return l.durable }
+
+// Begin makes a record of n bytes, which fill writes, and returns the operation that stores it. The caller sets its Done,
+// submits it, and calls End before the next Begin. ok is false if there is no room.
+func (l *Log) Begin(tag uint64, n int, fill func(payload []byte)) (op *engine.Op, ok bool) {
+	size := padded(n)
+	off, ok := l.place(size)
+	if !ok {
+		return nil, false
+	}
+	buf := engine.Alloc(int(size))
+	fill(buf[headerSize : headerSize+n])
+	h := header{id: l.id, number: l.next, tag: tag, before: l.tag, length: uint32(n)}
+	h.put(buf)
+	l.next, l.tag = l.next+1, tag
+	l.live, l.needed = append(l.live, span{off, size, tag}), l.needed+1
+	l.device.backlog.Add(size)
+	return &engine.Op{Kind: engine.WriteSync, Buf: buf, Off: off}, true
+}
+
+// place finds room for a record: after the last one, or else at the start of the file.
+func (l *Log) place(size int64) (off int64, ok bool) {
+	if len(l.live) == 0 {
+		return 0, true
+	}
+	oldest, last := l.live[0], l.live[len(l.live)-1]
+	switch end := last.off + last.size; {
+	case oldest.off > last.off:
+		return end, end+size <= oldest.off
+	case end+size <= l.file.Size():
+		return end, true
+	}
+	return 0, size <= oldest.off
+}
+
+// End takes the operation from Begin back, and returns its error. An error fails the device.
+func (l *Log) End(op *engine.Op) error {
+	l.device.written.Add(int64(len(op.Buf)))
+	engine.Free(op.Buf)
+	if op.Err != nil {
+		l.device.Fail(op.Err)
+		return op.Err
+	}
+	l.durable = l.next - 1
+	return nil
+}
+
+// Release lets the records be overwritten whose tags are at most tag.
+func (l *Log) Release(tag uint64) {
+	for ; l.needed > 0 && l.live[len(l.live)-l.needed].tag <= tag; l.needed-- {
+		l.device.backlog.Add(-l.live[len(l.live)-l.needed].size)
+	}
+	l.live = slices.Delete(l.live, 0, len(l.live)-max(l.needed, 1))
+}
+
+// Forget takes the log out of the device's Stats. Only End and Close may follow.
+func (l *Log) Forget() {
+	l.Release(l.tag)
+	l.device.logs.Add(-1)
+}
+
+// Close closes the file after Forget, and removes it unless the hard disk still depends on it. It may run beside End.
+// It does not wait for a device that has failed.
+func (l *Log) Close(keep bool) error {
+	patience := closePatience
+	if l.device.Err() != nil {
+		patience = 0
+	}
+	_, err := within(l.device, patience, func() (struct{}, error) {
+		err := l.file.Close()
+		if !keep {
+			err = errors.Join(err, l.device.disk.Remove(l.file.Name()))
+		}
+		return struct{}{}, err
+	})
+	return err
+}

@@ -1,0 +1,35 @@
+package main
+
+var walCrashes = named("./segment", "TestCrashWithWAL")
+
+// walMutations break the write-ahead log on a chunkserver's SSD.
+var walMutations = []aimed{
+	{mutation{
+		"wal-not-synced", "a record is acknowledged from the SSD's cache",
+		"internal/wal/log.go", "Kind: engine.WriteSync, Buf: buf", "Kind: engine.Write, Buf: buf",
+	}, walCrashes},
+	{mutation{
+		"wal-overwrites", "a record is overwritten that the hard disk still needs",
+		"internal/wal/log.go", "return 0, size <= oldest.off", "return 0, true",
+	}, named("./internal/wal", "TestRing")},
+	{mutation{
+		"wal-replays-old", "entries that the hard disk has are replayed over later ones",
+		"segment/walreplay.go", "return e.seq < w.from", "return false",
+	}, named("./segment", "TestReplayLeavesLaterWritesAlone")},
+	{mutation{
+		"wal-end-forgotten", "a second recovery takes the frames of the first for those that the crash has cost",
+		"segment/walreplay.go", " || s.super.wal.from != 0 {", " {",
+	}, walCrashes},
+	{mutation{
+		"wal-commit", "the commit of an import goes to the log",
+		"segment/import.go", "append(f.then, imp.switched), true", "append(f.then, imp.switched), f.direct",
+	}, named("./segment", "TestWhatPassesTheWALBy")},
+	{mutation{
+		"wal-detached-early", "the hard disk gives the log up before it has its entries",
+		"segment/walwrite.go", "cmp.Or(s.frames.settle(), s.failed)", "cmp.Or(s.failed)",
+	}, named("./segment", "TestDetachWaitsForTheHardDisk")},
+	{mutation{
+		"wal-outdated", "an earlier copy of the log passes for the current one",
+		"internal/wal/read.go", "later == nil && r.number < w.Durable:", "false:",
+	}, named("./segment", "TestLostWALIsNoticed")},
+}
