@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/segment"
 )
 
@@ -113,7 +114,7 @@ func makeDir(dir string) error {
 
 // openStore opens the store of a disk that was examined, or makes one for a server if the disk is fresh. It
 // gets the memory of one of so many disks.
-func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error {
+func (d *disk) openStore(cfg *Config, server segment.Identity, disks int, logs *wal.Device) error {
 	if cfg.opening != nil {
 		cfg.opening(d.path)
 	}
@@ -135,7 +136,7 @@ func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error 
 	}
 	cfg.Log.Info("kind of disk", "dir", d.path, "kind", medium, "why", why)
 	store, err := segment.Open(segment.Config{
-		Medium: medium, Buffers: cfg.diskBuffers(disks), IndexCache: cfg.firstShare(disks), Cache: cfg.ReadCache,
+		Medium: medium, Buffers: cfg.diskBuffers(disks), IndexCache: cfg.firstShare(disks), Cache: cfg.ReadCache, WAL: logs,
 		Disk: d.eng, Limit: cfg.Limit, Share: cfg.Share, Scrub: cfg.Scrub, SlowAfter: cfg.SlowAfter, SegmentSize: segmentSize(cfg), ContainerSegments: cfg.ContainerSegments,
 		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create, Checks: &d.checks,
 	})

@@ -7,18 +7,20 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/internal/units"
+	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/segment"
 )
 
 // The files on the SSD.
 const (
-	logName   = "wal"
+	logPrefix = wal.FilePrefix
 	cacheName = "read-cache"
 )
 
@@ -33,6 +35,7 @@ type ssd struct {
 	path string      // "": the server has none
 	disk engine.Disk // nil: it has none, or cannot use it...
 	err  error       // ...for this reason
+	logs *wal.Device // nil without disk
 
 	logSize, cacheSize int64 // bytes
 }
@@ -103,6 +106,7 @@ func (d *ssd) open(cfg *Config) error {
 		return err
 	}
 	d.logSize = min(size/4, largestLog) &^ (1<<20 - 1)
+	d.logs = wal.New(d.disk, d.logSize/int64(max(len(cfg.Dirs), 1)))
 	d.cacheSize = size - d.logSize
 	return nil
 }
@@ -172,10 +176,10 @@ func (d *ssd) size(cfg *Config) (int64, error) {
 	}
 	var own uint64
 	for _, name := range names {
-		switch name {
-		case newDiskName:
+		switch {
+		case name == newDiskName:
 			err = d.disk.Remove(name)
-		case logName, cacheName:
+		case name == cacheName, strings.HasPrefix(name, logPrefix):
 			var f engine.File
 			if f, err = d.disk.Open(name); err == nil {
 				own, err = own+uint64(f.Size()), f.Close()

@@ -118,7 +118,7 @@ func TestSSDSizes(t *testing.T) {
 	} {
 		d := ssd{disk: sim.New(sim.Config{Capacity: c.capacity})}
 		if c.own > 0 {
-			if _, err := d.disk.Create(logName, c.own); err != nil {
+			if _, err := d.disk.Create(logPrefix+"1", c.own); err != nil {
 				t.Fatal(err)
 			}
 		}

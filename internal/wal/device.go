@@ -70,8 +70,11 @@ func (d *Device) Err() error {
 	return nil
 }
 
+// FilePrefix begins the name of each log.
+const FilePrefix = "wal-"
+
 // fileName is that of the log of a hard disk.
-func fileName(disk uint64) string { return fmt.Sprintf("wal-%016x", disk) }
+func fileName(disk uint64) string { return fmt.Sprintf("%s%016x", FilePrefix, disk) }
 
 // Create makes an empty log for a hard disk, in place of any that it had. Its records are numbered from first on. An
 // error fails the device.
