@@ -53,6 +53,10 @@ type Config struct {
 	// none. SSDSize is the bytes to use there; 0: four fifths of the room.
 	SSD     string
 	SSDSize uint64
+	// SSDWrites is the bytes that the cache may write there in a day; 0: the size of the whole SSD.
+	SSDWrites uint64
+	// SSDIndex is the memory for the index of that cache, which limits its size; 0: as much as it needs.
+	SSDIndex int64
 
 	// State is a directory outside the disks, in which the server notes their mount points; empty: it does not.
 	State string

@@ -144,7 +144,7 @@ func (s *Server) cluster() string {
 
 // prepare opens the store of a disk, makes it this server's, and tells it the epoch that it has missed.
 func (s *Server) prepare(d *disk) error {
-	if err := d.openStore(&s.cfg, segment.Identity{Server: s.shelf.server, Cluster: s.cluster()}, len(s.shelf.all()), s.ssd.logs); err != nil {
+	if err := d.openStore(&s.cfg, s.ssd, segment.Identity{Server: s.shelf.server, Cluster: s.cluster()}, len(s.shelf.all())); err != nil {
 		return err
 	}
 	if from := d.store.Identity().Server; from != s.shelf.server {

@@ -110,6 +110,7 @@ func Start(cfg Config) (*Server, error) {
 	cfg.Metrics.GetOrCreateGauge("varve_chunkd_recode_buffer_bytes", func() float64 { return float64(s.recoding.inUse()) })
 	cfg.Metrics.GetOrCreateGauge(fmt.Sprintf(`varve_chunkd_info{server="%v"}`, s.ID()), func() float64 { return 1 })
 	s.publishReadCache()
+	s.publishSSD()
 	lc.Want, lc.Name = wire.RoleChunkd, s.shelf.server.String
 	s.routes = routes.New(routes.Config{
 		Prefer: cfg.ClusterNetwork, Ask: s.askAddresses, Leave: s.leaveFallback,

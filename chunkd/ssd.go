@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/ssdcache"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/segment"
@@ -38,6 +40,8 @@ type ssd struct {
 	logs *wal.Device // nil without disk
 
 	logSize, cacheSize int64 // bytes
+
+	cache *ssdcache.Cache // nil without disk
 }
 
 // ssdRefusal is a mistake in the settings. It stops the start, which a fault of the SSD does not.
@@ -108,7 +112,24 @@ func (d *ssd) open(cfg *Config) error {
 	d.logSize = min(size/4, largestLog) &^ (1<<20 - 1)
 	d.logs = wal.New(d.disk, d.logSize/int64(max(len(cfg.Dirs), 1)))
 	d.cacheSize = size - d.logSize
-	return nil
+	return d.openCache(cfg)
+}
+
+// openCache starts the read cache, with no more of the SSD than its memory can index.
+func (d *ssd) openCache(cfg *Config) error {
+	if most := cfg.SSDIndex * ssdcache.BytesPerMemory; most > 0 && most < d.cacheSize {
+		cfg.Log.Warn("the read cache uses a part of the SSD only; to index more, the chunkserver needs more memory",
+			"dir", d.path, "used", units.Bytes(uint64(most)), "of", units.Bytes(uint64(d.cacheSize)))
+		d.cacheSize = most
+	}
+	total, _, err := d.disk.Space()
+	if err != nil {
+		return err
+	}
+	d.cache, err = ssdcache.Open(ssdcache.Config{
+		Disk: d.disk, Name: cacheName, Size: d.cacheSize, Daily: int64(cmp.Or(cfg.SSDWrites, total)), Log: cfg.Log.With("dir", d.path),
+	})
+	return err
 }
 
 // openDisk opens the directory or device. It makes no directory, which would be on the system's disk after a typing error.
@@ -208,7 +229,12 @@ func (d *ssd) size(cfg *Config) (int64, error) {
 }
 
 // failure says why the server does not use its SSD, or a part of it.
-func (d *ssd) failure() error { return d.err }
+func (d *ssd) failure() error {
+	if d.cache == nil {
+		return d.err
+	}
+	return d.cache.Err()
+}
 
 // close waits no longer than so long for an SSD that hangs.
 func (d *ssd) close(wait time.Duration) error {
@@ -216,7 +242,12 @@ func (d *ssd) close(wait time.Duration) error {
 		return nil
 	}
 	closed := make(chan error, 1)
-	go func() { closed <- d.disk.Close() }()
+	go func() {
+		if d.cache != nil {
+			d.cache.Close()
+		}
+		closed <- d.disk.Close()
+	}()
 	select {
 	case err := <-closed:
 		return err

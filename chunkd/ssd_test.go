@@ -10,7 +10,9 @@ import (
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/ssdcache"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -126,5 +128,44 @@ func TestSSDSizes(t *testing.T) {
 			t.Errorf("%+v: %d bytes, %v", c, got, err)
 		}
 		_ = d.disk.Close()
+	}
+}
+
+// TestSSDInBeats follows an SSD from its first hits to its failure.
+func TestSSDInBeats(t *testing.T) {
+	const size = 4 << 20
+	m, disk := newMaster(t), sim.New(sim.Config{})
+	memory, err := blockcache.New(64 << 20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := ssdConfig(t, m)
+	cfg.ssdDisk, cfg.ReadCache, cfg.SSDIndex = disk, memory, 32<<20/ssdcache.BytesPerMemory+1
+	s := startWith(t, cfg)
+	ready(t, s)
+	u := use(t, s)
+	for off := uint32(0); off < size; off += 1 << 20 {
+		u.write(wire.Write{Chunk: 1, Create: true, Sync: true, Off: off}, make([]byte, 1<<20))
+	}
+	readUntil := func(what string, ok func(wire.SSDUse) bool) {
+		eventually(t, what, func() bool {
+			memory.Clear()
+			for off := uint32(0); off < size; off += 1 << 20 {
+				if _, err := u.read(1, 1, off, 1<<20); err != nil {
+					t.Fatal(err)
+				}
+			}
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return ok(m.last[s.ID()].SSD)
+		})
+	}
+	readUntil("the SSD has hits", func(d wire.SSDUse) bool {
+		return d.Path == cfg.SSD && !d.Failed && d.Cache.Hits > 0 && d.Cache.Limit == 32<<20 && d.Written > 0
+	})
+	disk.Inject(sim.Fault{Effect: sim.Fail})
+	readUntil("it has failed", func(d wire.SSDUse) bool { return d.Failed && d.Cache.Bytes == 0 })
+	if why := ssdFailure(s); !strings.Contains(why, "input/output error") {
+		t.Errorf("the server reports %q", why)
 	}
 }

@@ -58,11 +58,13 @@ type rates struct {
 	at   time.Time
 	last Stats
 
-	cache recentReads
+	cache, ssd recentReads
 }
 
 func (s *Server) rates() *rates {
-	return &rates{s: s, at: time.Now(), last: s.Stats(), cache: recentReads{last: s.readCacheUse()}}
+	return &rates{
+		s: s, at: time.Now(), last: s.Stats(), cache: recentReads{last: s.readCacheUse()}, ssd: recentReads{last: s.ssdUse().Cache},
+	}
 }
 
 func (r *rates) beat() *wire.Beat {
@@ -73,8 +75,9 @@ func (r *rates) beat() *wire.Beat {
 		Disks: st.Disks, Errors: st.Errors, Queue: uint32(max(st.Queue, 0)), Failures: r.s.failures(),
 		ReadBytes: per(st.ReadBytes, r.last.ReadBytes), WriteBytes: per(st.WriteBytes, r.last.WriteBytes),
 		ReadOps: per(st.Reads, r.last.Reads), WriteOps: per(st.Writes, r.last.Writes), Addrs: r.s.addresses(),
-		Cache: r.cache.update(r.s.readCacheUse(), now.Sub(r.at)),
+		Cache: r.cache.update(r.s.readCacheUse(), now.Sub(r.at)), SSD: r.s.ssdUse(),
 	}
+	b.SSD.Cache = r.ssd.update(b.SSD.Cache, now.Sub(r.at))
 	r.at, r.last = now, st
 	return b
 }

@@ -60,7 +60,7 @@
 //	checkpoints  checkpoint.go snapshot.go rows.go
 //	recovery     recover.go start.go restore.go replay.go walk.go spill.go
 //	clones       clone.go share.go reshare.go rehouse.go kin.go
-//	disk time    sched.go readahead.go readshared.go
+//	disk time    sched.go readahead.go readshared.go readssd.go
 //	cleaning     keep.go victim.go clean.go move.go pace.go wear.go merge.go defrag.go
 //	disk health  scrub.go sweep.go health.go fault.go
 //	tools        check.go inspect*.go origin.go overlay.go

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/ssdcache"
 	"github.com/varvefs/varve/segment/internal/blobs"
 	"github.com/varvefs/varve/status"
 )
@@ -54,7 +55,10 @@ func (s *Store) trimCache() {
 
 // load sees to it that the map of a chunk, if there is such a chunk, is cached until mu is given up the next time.
 // mu is held; it is given up to read. Errors: status.Corrupt, status.Busy.
-func (s *Store) load(id chunk.ID) error {
+func (s *Store) load(id chunk.ID) error { return s.loadThrough(s.ahead.shared.ssdMaps, id) }
+
+// loadThrough is load with a cache on an SSD; with nil it reads the medium.
+func (s *Store) loadThrough(ssd *ssdcache.View, id chunk.ID) error {
 	for {
 		r := s.index.find(id)
 		switch {
@@ -67,7 +71,7 @@ func (s *Store) load(id chunk.ID) error {
 			s.wait()
 		default:
 			s.loading[id] = true
-			err := s.fetch(r)
+			err := s.fetch(ssd, r)
 			delete(s.loading, id)
 			s.changed.Broadcast()
 			if err != nil {
@@ -79,12 +83,16 @@ func (s *Store) load(id chunk.ID) error {
 
 // fetch reads the map of a record. If that is damaged it makes another from the log. It does nothing if the record has
 // changed meanwhile: then the map may have been moved, and its file be gone. mu is held; it is given up.
-func (s *Store) fetch(r *record) error {
+func (s *Store) fetch(ssd *ssdcache.View, r *record) error {
 	id, place, files, segments := r.id, r.place, s.index.files, uint32(len(s.segs))
 	changed := func() bool { return s.index.find(id) != r || r.cached() || r.place != place }
 	s.unlock()
 	s.stat.mapReads.Inc()
-	m, err := readMap(files, place, id, segments, s.segSize)
+	var m *extentMap
+	b, err := files.ReadThrough(ssd, place, uint64(id))
+	if err == nil {
+		m, err = decodeMap(b, segments, s.segSize)
+	}
 	s.mu.Lock()
 	damaged := err != nil && !noDescriptors(err) && !changed()
 	if damaged {

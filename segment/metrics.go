@@ -9,13 +9,15 @@ type stats struct {
 	frames, entries, written, moved, merged, cleaned, corrupt, failures, lost, again, checkpoints *metrics.Counter
 	scrubbed, scrubErrors, slowTicks, mapReads, indexErrors, trimmed, defragmented                *metrics.Counter
 
-	cacheHits, cacheMisses *metrics.Counter
+	cacheHits, cacheMisses, ssdHits, ssdMisses *metrics.Counter
 }
 
 func newStats(set *metrics.Set) *stats {
 	return &stats{
 		cacheHits:    set.GetOrCreateCounter("varve_segment_cache_hits_total"),
 		cacheMisses:  set.GetOrCreateCounter("varve_segment_cache_misses_total"),
+		ssdHits:      set.GetOrCreateCounter("varve_segment_ssd_hits_total"),
+		ssdMisses:    set.GetOrCreateCounter("varve_segment_ssd_misses_total"),
 		frames:       set.GetOrCreateCounter("varve_segment_frames_total"),
 		entries:      set.GetOrCreateCounter("varve_segment_entries_total"),
 		written:      set.GetOrCreateCounter("varve_segment_written_bytes_total"),
@@ -37,11 +39,20 @@ func newStats(set *metrics.Set) *stats {
 	}
 }
 
-// lookedUp counts a client's read of a hard disk. It is a hit if it starts no read of the disk.
+// lookedUp counts a client's read of a hard disk. It is a hit if it starts no read of the disk or the SSD.
 func (s *stats) lookedUp(hit bool) {
 	if hit {
 		s.cacheHits.Inc()
 	} else {
 		s.cacheMisses.Inc()
+	}
+}
+
+// lookedUpSSD counts a miss of lookedUp on a server with an SSD. It is a hit if it starts no read of the hard disk.
+func (s *stats) lookedUpSSD(hit bool) {
+	if hit {
+		s.ssdHits.Inc()
+	} else {
+		s.ssdMisses.Inc()
 	}
 }

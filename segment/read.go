@@ -71,7 +71,11 @@ func readAs(
 	if err != nil {
 		return sums, err
 	}
-	err = r.run()
+	r.begin()
+	s.readSSD(r)
+	if err = r.end(); err == nil {
+		s.ahead.shared.keep(r)
+	}
 	s.letGo(r)
 	if err != nil {
 		if info, _ := s.Stat(id); info.Incomplete && errors.Is(err, ErrLost) {
@@ -94,6 +98,7 @@ type source struct {
 
 	cached bool               // the read cache has the bytes...
 	key    blockcache.Segment // ...under this name
+	reused bool               // a client has read them there before
 	reread bool               // they came wrong, or with an error
 
 	copied bool      // buf is not the caller's
@@ -122,6 +127,7 @@ type reader struct {
 	took  time.Duration // by the ops
 	begun time.Time     // when they were
 
+	fromSSD  []*prefetch       // to be read by this reader
 	cache    *blockcache.Cache // of the sources that are cached
 	fresh    bool              // it is the first to take some bytes of the cache, or takes them of a prefetch
 	repeated bool              // it has cost the disk nothing, not even read-ahead

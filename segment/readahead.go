@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/segment/internal/iosched"
 )
@@ -117,6 +116,11 @@ func (p span) widen(before, after uint32) span {
 	return p
 }
 
+// wholeBlocks widens p to whole blocks of the cache. mu is held.
+func (p span) wholeBlocks() span {
+	return p.widen(p.from%blockcache.BlockSize, -p.to%blockcache.BlockSize)
+}
+
 // join sorts spans by place, and makes whole blocks of them, as few as gaps of so many bytes allow and none longer than most.
 func join(spans []span, gap, most uint32) (joined []span, bytes int) {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Or(cmp.Compare(a.g.n, b.g.n), cmp.Compare(a.from, b.from)) })
@@ -151,6 +155,10 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 	if r.client() {
 		s.stat.lookedUp(len(missing) == 0)
 	}
+	if missing = s.planSSD(r, missing); len(missing) == 0 && len(r.fromSSD) > 0 {
+		r.repeated = true
+		return
+	}
 	if r.class == iosched.Read && !r.repeated {
 		s.sched.queue.Request(s.sched.now(), small && len(missing) > 0)
 	}
@@ -178,7 +186,7 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 func (s *Store) readSmall(r *reader, spans []span) {
 	if len(spans) <= nearPieces && s.sched.ticks >= s.ahead.shared.narrowUntil {
 		for i, p := range spans {
-			spans[i] = p.widen(p.from%blockcache.BlockSize, -p.to%blockcache.BlockSize)
+			spans[i] = p.wholeBlocks()
 		}
 	}
 	joined, _ := join(spans, readGap, readSpan)
@@ -229,7 +237,7 @@ func (s *Store) uncached(r *reader, b *body, from, to uint32, spans []span) []sp
 		}
 		e, _ = e.cut(max(from, e.off), min(to, e.end()))
 		p := (&source{extent: e, g: s.segs[e.seg]}).span()
-		if _, ok := s.ahead.shared.find(r, p); !ok && p.g.frameAt(e.pos) == nil {
+		if _, ok := s.ahead.shared.find(r, p); !ok && p.g.frameAt(e.pos) == nil && !s.ahead.shared.onSSD(r, p) {
 			spans = append(spans, p)
 		}
 	}
@@ -301,19 +309,27 @@ func (s *Store) prefetch(r *reader, at span, class iosched.Class) {
 // newPrefetch puts a span of whole blocks into the cache, and has it read unless it waits for its turn. mu is held.
 func (s *Store) newPrefetch(r *reader, at span, turn bool) *prefetch {
 	c := &s.ahead.shared
-	p := &prefetch{g: at.g, key: c.keyFor(r, at.g), off: at.from, buf: engine.Alloc(int(at.to - at.from)),
-		loaded: make(chan struct{}), users: 1, turn: turn}
+	offer := c.ssd != nil && r.client() && r.buf != nil
+	if offer && s.sched.ticks >= c.narrowUntil {
+		at = at.wholeBlocks()
+	}
+	p := c.add(r, at)
+	p.turn, p.offer = turn, offer
+	s.fromDisk(r, p)
+	return p
+}
+
+// fromDisk has the hard disk read p, unless that waits for its turn. mu is held.
+func (s *Store) fromDisk(r *reader, p *prefetch) {
 	p.cost = s.sched.model.Cost(len(p.buf))
 	s.sched.pending += p.cost
-	c.flight[p.key], c.bytes, c.unread = append(c.flight[p.key], p), c.bytes+len(p.buf), c.unread+at.needed
 	if s.sched.manual {
 		r.own = append(r.own, p)
 	}
-	if !turn {
+	if !p.turn {
 		if r.class == iosched.Repair {
 			s.sched.chargeRepair(p.cost)
 		}
 		p.begin(s)
 	}
-	return p
 }

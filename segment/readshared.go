@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/blockcache"
+	"github.com/varvefs/varve/internal/ssdcache"
 	"github.com/varvefs/varve/segment/internal/iosched"
 )
 
@@ -26,6 +27,7 @@ type prefetch struct {
 	users int     // readers, and the store until the cache has the bytes
 	taken []taken // of which the cache is told then
 
+	offer       bool // the SSD is shown its bytes
 	turn        bool // it is a job of the scheduler
 	began       time.Time
 	cost, ahead iosched.Nanos
@@ -42,6 +44,8 @@ type sharedReads struct {
 	cache   *blockcache.Cache // constant, as are the next two; nil: the disk is an SSD
 	disk    uint32
 	private bool // no other store uses the cache
+
+	ssd, ssdMaps *ssdcache.View // constant: the second level, for data and for extent maps; nil: there is none
 
 	mediumDisk  uint32 // takes the place of disk for ReadMedium, and changes every mediumTicks
 	narrowUntil uint64 // tick, see narrowTicks
@@ -165,10 +169,19 @@ func (c *sharedReads) attach(r *reader) (missing []span) {
 		} else {
 			p.cached, p.key = true, c.keyFor(r, p.g)
 			fresh = c.cache.Touch(p.key, at.from, at.to, background)
+			p.reused = fresh == 0
 		}
 		c.unread, r.fresh = max(c.unread-fresh, 0), r.fresh || fresh > 0
 	}
 	return missing
+}
+
+// add makes the prefetch of a span of whole pages for r.
+func (c *sharedReads) add(r *reader, at span) *prefetch {
+	p := &prefetch{g: at.g, key: c.keyFor(r, at.g), off: at.from, buf: engine.Alloc(int(at.to - at.from)),
+		loaded: make(chan struct{}), users: 1}
+	c.flight[p.key], c.bytes, c.unread = append(c.flight[p.key], p), c.bytes+len(p.buf), c.unread+at.needed
+	return p
 }
 
 // release ends a use of p.
@@ -180,10 +193,11 @@ func (c *sharedReads) release(p *prefetch) {
 	}
 }
 
-// drop takes the bytes from..to of a segment out of the cache.
+// drop takes the bytes from..to of a segment out of both levels of the cache.
 func (c *sharedReads) drop(key blockcache.Segment, from, to uint32) {
 	if c.cache != nil {
 		c.cache.Drop(key, from, to)
+		c.ssd.Drop(object(key), from, to)
 	}
 }
 
@@ -241,6 +255,9 @@ func (s *Store) prefetched(p *prefetch) {
 func (s *Store) cachePrefetch(p *prefetch) {
 	c := &s.ahead.shared
 	if p.op.Err == nil {
+		if p.offer {
+			c.offer(p)
+		}
 		c.cache.Put(p.key, p.off, p.buf)
 	}
 	s.mu.Lock()

@@ -221,6 +221,10 @@ func readMap(files *blobs.Files, p blobs.Place, id chunk.ID, segments, segSize u
 	if err != nil {
 		return nil, err
 	}
+	return decodeMap(b, segments, segSize)
+}
+
+func decodeMap(b []byte, segments, segSize uint32) (*extentMap, error) {
 	d := decoder{b: b, segments: segments, segSize: segSize}
 	m := d.extentMap()
 	return &m, d.end()

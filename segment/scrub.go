@@ -341,7 +341,7 @@ func (sc *scrubber) scrubChunk(g *segment, id chunk.ID, pace func(bytes int) boo
 // returns where to go on. mu is held.
 func (sc *scrubber) scrubBatch(g *segment, id chunk.ID, from uint32, r *reader) uint32 {
 	s := sc.s
-	err := s.load(id) // which tells of damage
+	err := s.loadThrough(nil, id) // which tells of damage
 	rec := s.index.find(id)
 	if rec == nil || err != nil {
 		return chunk.Size

@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/ssdcache"
 	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/segment/internal/fdcache"
 	"github.com/varvefs/varve/status"
@@ -42,6 +43,8 @@ type Config struct {
 	// Cache is the read cache, which stores may share. That of an SSD does not use it. nil: the store of a hard disk
 	// has one of its own, half as large as Buffers.
 	Cache *blockcache.Cache
+	// SSDCache is the second level of that cache, which also keeps extent maps; nil: there is none.
+	SSDCache *ssdcache.Cache
 
 	// WAL is an SSD on which the store of a hard disk keeps a write-ahead log, so that small writes are durable sooner. Stores
 	// may share it. After a crash, Open needs the same one, or Ledger.LogLost is set. After Close the disk is whole by itself.
@@ -240,6 +243,7 @@ func Open(cfg Config) (*Store, error) {
 		if err := s.ahead.shared.open(cfg.Cache); err != nil {
 			return nil, fmt.Errorf("open segment store: %w", err)
 		}
+		s.ahead.shared.useSSD(cfg.SSDCache)
 	}
 	s.short.began = make(chan struct{}, 1)
 	s.frames.s, s.picker.s, s.cleaner.s, s.scrub.s = s, s, s, s

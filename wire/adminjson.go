@@ -263,6 +263,7 @@ type ServerStatus struct {
 	Addrs []string `json:"addresses,omitempty"` // that it announces; Addr may be among them
 
 	Cache CacheUse `json:"read_cache,omitzero"`
+	SSD   SSDUse   `json:"ssd,omitzero"`
 }
 
 // DiskStatus is one disk of a chunkserver. State is ok, failed, slow, full, DiskOpening, DiskMissing or DiskOffline.

@@ -211,6 +211,26 @@ type Beat struct {
 	Addrs []string // of its data port, best first for mounts; Register.Addr may be among them
 
 	Cache CacheUse
+	SSD   SSDUse
+}
+
+// SSDUse describes the SSD that serves a chunkserver's hard disks. The reads of its Cache are the misses of the memory.
+type SSDUse struct {
+	Path    string   `json:"path"`   // "": the server has none
+	Failed  bool     `json:"failed"` // as the log, as the cache or as both; a health check has the cause
+	Cache   CacheUse `json:"read_cache"`
+	Backlog uint64   `json:"log_backlog_bytes"` // of the log, which the hard disks do not have yet
+	LogSize uint64   `json:"log_limit_bytes"`
+	Written uint64   `json:"written_bytes"` // by both, since the server's start
+}
+
+func (m *SSDUse) fields(c *codec.Codec) {
+	c.Str(&m.Path, maxText)
+	c.Bool(&m.Failed)
+	m.Cache.fields(c)
+	c.U64(&m.Backlog)
+	c.U64(&m.LogSize)
+	c.U64(&m.Written)
 }
 
 // CacheUse describes a chunkserver's read cache. Hits and Misses count clients' reads of hard disks, and halve every
@@ -220,6 +240,13 @@ type CacheUse struct {
 	Limit  uint64 `json:"limit_bytes"`
 	Hits   uint64 `json:"recent_hits"`
 	Misses uint64 `json:"recent_misses"`
+}
+
+func (m *CacheUse) fields(c *codec.Codec) {
+	c.U64(&m.Bytes)
+	c.U64(&m.Limit)
+	c.U64(&m.Hits)
+	c.U64(&m.Misses)
 }
 
 func (*Beat) Kind() Kind { return KindBeat }
@@ -239,10 +266,8 @@ func (m *Beat) Fields(c *codec.Codec) {
 	failureFields(c, &m.Failures)
 	addressFields(c, &m.Addrs)
 	if has(c, Release6) {
-		c.U64(&m.Cache.Bytes)
-		c.U64(&m.Cache.Limit)
-		c.U64(&m.Cache.Hits)
-		c.U64(&m.Cache.Misses)
+		m.Cache.fields(c)
+		m.SSD.fields(c)
 	}
 }
 

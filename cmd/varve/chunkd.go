@@ -64,6 +64,9 @@ const readShare = 4
 // indexShare is the same for the index cache, unless that is set.
 const indexShare = 4
 
+// ssdIndexShare is the same for the index of the read cache on an SSD.
+const ssdIndexShare = 16
+
 // startWait is how long a chunkserver of which one disk is open waits for the others before it serves.
 const startWait = 500 * time.Millisecond
 
@@ -102,7 +105,8 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
 		Encrypt: encryption[f.Chunkd.EncryptData], State: f.Chunkd.State, ReadCache: cache,
-		SSD: f.Chunkd.SSD, SSDSize: uint64(f.Chunkd.SSDSize),
+		SSD: f.Chunkd.SSD, SSDSize: uint64(f.Chunkd.SSDSize), SSDWrites: uint64(f.Chunkd.SSDWrites),
+		SSDIndex:  may() / ssdIndexShare,
 		Addresses: f.Chunkd.Addresses, ClusterNetwork: prefixes(f.Chunkd.ClusterNetwork),
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -88,11 +89,18 @@ func (c *cluster) launch(name string, cmd *exec.Cmd) error {
 
 func (c *cluster) startServer(n int) (err error) {
 	disks := slices.Clone(c.disks[n*c.Options.Disks:][:c.Options.Disks])
-	if c.Options.SSD {
-		disks = append(disks, filepath.Join(c.Dir, fmt.Sprintf("ssd%d [ssd]", n+1)))
+	ssd, asDisk := filepath.Join(c.Dir, fmt.Sprint("ssd", n+1)), c.Options.SSD && strings.Contains(c.Options.Class, "ssd")
+	if asDisk {
+		disks = append(disks, ssd+" [ssd]")
 	}
 	if c.servers[n], err = c.system.Chunkserver(n, disks); err != nil {
 		return err
+	}
+	if _, varve := c.system.(systems.Varve); varve && c.Options.SSD && !asDisk {
+		if err := os.MkdirAll(ssd, 0o700); err != nil {
+			return err
+		}
+		c.servers[n].Args = append(c.servers[n].Args, "--ssd", ssd, "--ssd-size", "2GiB")
 	}
 	return c.launch(fmt.Sprintf("chunkserver%d", n+1), c.servers[n])
 }

@@ -87,7 +87,8 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.Files, "files", 10_000, "files of the row repair_small")
 	f.IntVar(&o.Chunks, "chunks", 2, "chunks of each of eight streams; one stream has four times as many")
 	f.StringVar(&o.Class, "class", "", "rule of the files' storage class, such as 3 or ec(4,2); leaves MooseFS out")
-	f.BoolVar(&o.SSD, "ssd", false, "give each chunkserver a directory below --dir as an SSD, too; for a --class such as '--write 2ssd --keep 2hdd'")
+	f.BoolVar(&o.SSD, "ssd", false, "give each of Varve's chunkservers a directory below --dir as its SSD, whose cache is not "+
+		"emptied for cold rows; with a --class that names ssd, such as '--write 2ssd --keep 2hdd', as one more disk")
 	f.Var(&size, "disk-size", "bytes of each disk")
 	f.Float64Var(&o.Slow, "slow", 3, "stretch the disks' times by this factor; raise it if the processors are the limit")
 	if err := f.Parse(args); err != nil {
@@ -101,8 +102,6 @@ func parse(args []string) (o options, err error) {
 		return o, errors.New("--servers wants 2 to 100, since files have two copies, and --disks 1 to 100")
 	case !(o.Slow >= 1 && o.Slow <= 100):
 		return o, errors.New("--slow wants 1 to 100")
-	case o.SSD && o.Class == "":
-		return o, errors.New("--ssd wants a --class")
 	case o.Files < 1:
 		return o, errors.New("--files wants at least 1")
 	case o.Chunks < 2 || o.Chunks > 1000:

@@ -14,4 +14,10 @@ var cacheMutations = []aimed{
 		"s.sched.ticks + narrowTicks", "0"}, named("./segment", "TestBadSectorCostsItsNeighbourOnce")},
 	{mutation{"readcache-scan", "a scan that reads a block in pieces makes it hot", "internal/blockcache/shard.go",
 		"e.read&sectors != 0", "e.read != 0"}, named("./internal/blockcache", "TestHotSetBesideScan")},
+	{mutation{"ssdcache-scan", "the SSD takes a block at its first read", "internal/ssdcache/cache.go",
+		"why == offered && !c.policy.seen(k)", "false"}, named("./internal/ssdcache", "TestScanWritesNothing")},
+	{mutation{"ssdcache-hides-damage", "a check of the medium reads the SSD", "segment/readssd.go",
+		"!r.medium && ", ""}, named("./segment", "TestSSDHidesNoDamage")},
+	{mutation{"ssdcache-hides-map", "the scrubber reads a map from the SSD", "segment/scrub.go",
+		"s.loadThrough(nil, id)", "s.load(id)"}, named("./segment", "TestMapsComeFromTheSSD")},
 }

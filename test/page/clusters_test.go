@@ -77,6 +77,10 @@ func server(i, disks int) wire.ServerStatus {
 		ID: fmt.Sprintf("c%07x", i+1), Addr: fmt.Sprintf("10.0.%d.%d:9422", 1+i/200, 21+i%200), HTTP: ":9428", State: "up", Pid: 900, Version: "1.0", Labels: "rack" + string(rune('A'+i%3)),
 		Host: fmt.Sprintf("store%d", i+1), Read: uint64(40+i%7) << 20, Written: uint64(20+i%5) << 20, Reads: 900, Writes: 300, Queue: uint32(i % 4), Seen: 0.3,
 		Cache: wire.CacheUse{Bytes: 3 << 30, Limit: 4 << 30, Hits: 900, Misses: 100},
+		SSD: wire.SSDUse{
+			Path: "/srv/nvme", Cache: wire.CacheUse{Bytes: 500 << 30, Limit: 799 << 30, Hits: 80, Misses: 20},
+			Backlog: 5 << 20, LogSize: 1 << 30, Written: 2 << 40,
+		},
 	}
 	for k := range disks {
 		d := wire.DiskStatus{

@@ -185,7 +185,7 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 	out.Addr, out.HTTP, out.Pid, out.Version = s.addr, reg.HTTP, int(reg.Pid), reg.Version
 	out.Read, out.Written, out.Reads, out.Writes = beat.ReadBytes, beat.WriteBytes, beat.ReadOps, beat.WriteOps
 	out.Errors, out.Queue, out.Seen = beat.Errors, beat.Queue, c.host.Now().Sub(s.seen).Seconds()
-	out.Addrs, out.Cache = beat.Addrs, beat.Cache
+	out.Addrs, out.Cache, out.SSD = beat.Addrs, beat.Cache, beat.SSD
 	out.Disks = make([]wire.DiskStatus, len(beat.Disks))
 	at := time.Duration(c.nanos())
 	for i := range beat.Disks {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/ssdcache"
 )
 
 // Place says where a blob lies. The zero Place is that of none.
@@ -179,13 +180,16 @@ func (f *Files) Remove(list []uint32) error {
 
 // Read returns the blob that was appended with key, checked. The bytes must not be changed. What is wrong at first is
 // read once more, by itself: a block that cannot be read must not cost its neighbours.
-func (f *Files) Read(p Place, key uint64) ([]byte, error) {
+func (f *Files) Read(p Place, key uint64) ([]byte, error) { return f.ReadThrough(nil, p, key) }
+
+// ReadThrough is Read with a cache on an SSD, which may be nil.
+func (f *Files) ReadThrough(ssd *ssdcache.View, p Place, key uint64) ([]byte, error) {
 	if p.Size < sumSize {
 		return nil, fmt.Errorf("%s: blob of %d bytes", Name(p.File), p.Size)
 	}
 	first := f.read
-	if p.Size < largeBlob {
-		first = f.readWindow
+	if p.Size < largeBlob || ssd != nil {
+		first = func(p Place) ([]byte, error) { return f.readWindow(ssd, p) }
 	}
 	var err error
 	for _, read := range []func(Place) ([]byte, error){first, f.read} {
@@ -196,6 +200,7 @@ func (f *Files) Read(p Place, key uint64) ([]byte, error) {
 		if binary.LittleEndian.Uint32(b) == f.sum(p, key, b[sumSize:]) {
 			return b[sumSize:], nil
 		}
+		ssd.Drop(ssdcache.Object{Number: p.File}, p.Off, p.Off+p.Size)
 		err = fmt.Errorf("%s: the %d bytes at %d fail their checksum", Name(p.File), p.Size, p.Off)
 	}
 	return nil, err
@@ -249,11 +254,16 @@ func readRange(file engine.File, off, n int64) ([]byte, error) {
 
 func roundUp(n int64) int64 { return (n + engine.Align - 1) &^ (engine.Align - 1) }
 
-// readWindow returns a small blob out of its window, which it reads if it is not cached.
-func (f *Files) readWindow(p Place) ([]byte, error) {
-	off := p.Off &^ (windowSize - 1)
+// readWindow returns a blob out of its window, which it reads if neither the memory nor the SSD has the blob. That of a
+// large blob is the blocks of the SSD that it lies in, and does not stay in memory.
+func (f *Files) readWindow(ssd *ssdcache.View, p Place) ([]byte, error) {
+	unit := uint32(windowSize)
+	if p.Size >= largeBlob {
+		unit = ssdcache.BlockSize
+	}
+	off, object := p.Off-p.Off%unit, ssdcache.Object{Number: p.File}
 	from, to := p.Off-off, p.Off-off+p.Size
-	size := int64(windowSize)
+	size := max(int64(unit), int64(to)+int64(-to%ssdcache.BlockSize))
 	f.mu.Lock()
 	for _, w := range f.windows {
 		if w.file == p.File && w.off == off && int(to) <= len(w.bytes) {
@@ -265,6 +275,11 @@ func (f *Files) readWindow(p Place) ([]byte, error) {
 		size = min(size, int64(f.written)-int64(off))
 	}
 	f.mu.Unlock()
+	if ssd.Has(object, p.Off, p.Off+p.Size) {
+		if b := make([]byte, p.Size); ssd.Read(object, p.Off, b, true) {
+			return b, nil
+		}
+	}
 	file, err := f.disk.Open(Name(p.File))
 	if err != nil {
 		return nil, err
@@ -273,8 +288,10 @@ func (f *Files) readWindow(p Place) ([]byte, error) {
 	if err = errors.Join(err, file.Close()); err != nil {
 		return nil, err
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.windows[f.next], f.next = window{p.File, off, b}, (f.next+1)%windows
+	if ssd.Offer(object, off, b); p.Size < largeBlob {
+		f.mu.Lock()
+		f.windows[f.next], f.next = window{p.File, off, b}, (f.next+1)%windows
+		f.mu.Unlock()
+	}
 	return b[from:to], nil
 }

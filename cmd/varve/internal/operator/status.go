@@ -253,6 +253,29 @@ func printServers(out io.Writer, st *wire.Status) {
 	_ = w.Flush()
 	fmt.Fprintln(out)
 	_ = printDisks(out, st) // as for the other tables: a reader that has gone needs no word
+	printSSDs(out, st.Servers)
+}
+
+// printSSDs shows the SSDs that serve hard disks, if there are any.
+func printSSDs(out io.Writer, servers []wire.ServerStatus) {
+	w := output.Table(out)
+	head := "\nSSD\tOF\tSTATE\tCACHED\tCACHE SIZE\tHITS\tLOG BACKLOG\tLOG SIZE\tWRITTEN\n"
+	for i := range servers {
+		s, d := &servers[i], &servers[i].SSD
+		if d.Path == "" || s.State != "up" {
+			continue
+		}
+		state := "ok"
+		if d.Failed {
+			state = "failed"
+		}
+		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", head,
+			output.Printable(d.Path), output.Printable(s.Where()), state,
+			units.Bytes(d.Cache.Bytes), units.Bytes(d.Cache.Limit), hitRate(d.Cache),
+			units.Bytes(d.Backlog), units.Bytes(d.LogSize), units.Bytes(d.Written))
+		head = ""
+	}
+	_ = w.Flush()
 }
 
 func hitRate(c wire.CacheUse) string {

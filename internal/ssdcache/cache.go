@@ -1,0 +1,343 @@
+// Package ssdcache is the second level of a chunkserver's read cache: one file on an SSD. chunkd opens one, and the
+// stores of all its hard disks share it, each through its own [View].
+//
+// Like package blockcache it holds bytes that never change, by their place. The file is a ring of blocks, which is
+// written in order and in large regions, within a budget. It has no format: the index is in memory only (index.go), so
+// the cache starts empty. policy.go decides what is written, and device.go gives up on an SSD that fails or hangs.
+//
+// Cache.mu guards all state. It is not held for I/O, and no other lock is taken under it. One goroutine writes the file.
+package ssdcache
+
+import (
+	"errors"
+	"io/fs"
+	"iter"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/blockcache"
+)
+
+const (
+	// BlockSize is the unit of the cache.
+	BlockSize = blockcache.BlockSize
+	// BytesPerMemory is how many bytes of the SSD one byte of memory can index.
+	BytesPerMemory = BlockSize / indexPerSlot
+
+	regionSlots = 64
+	regionSize  = regionSlots * BlockSize // bytes of one write
+	mostWaiting = 16                      // regions in memory; while there are so many, no block is admitted
+)
+
+// Config describes a cache.
+type Config struct {
+	Disk  engine.Disk
+	Name  string // of the file
+	Size  int64  // bytes, at least 4 MiB
+	Daily int64  // bytes that may be written in a day
+	Log   *slog.Logger
+}
+
+// Cache is the cache. Its methods, and those of its views, may be called from several goroutines.
+type Cache struct {
+	cfg     Config
+	views   atomic.Uint32
+	full    chan *region  // to the writer
+	stopped chan struct{} // closed when err is set
+	writer  sync.WaitGroup
+	file    engine.File // constant from the first write on
+
+	mu      sync.Mutex
+	index   index
+	policy  policy
+	waiting []*region // not on the SSD yet, the oldest first
+	health  health
+	err     error // why it is out of use
+	written uint64
+}
+
+// region is the bytes of consecutive slots on their way to the SSD.
+type region struct {
+	number uint32
+	buf    []byte
+}
+
+// Open starts an empty cache. It takes the file of an earlier one, or removes that if its size differs. A new file is
+// made in the background.
+func Open(cfg Config) (*Cache, error) {
+	cfg.Size -= cfg.Size % regionSize
+	file, err := cfg.Disk.Open(cfg.Name)
+	if err == nil && file.Size() != cfg.Size {
+		file, err = nil, errors.Join(file.Close(), cfg.Disk.Remove(cfg.Name))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if cfg.Size < 2*regionSize {
+		return nil, errors.New("there is no room for a read cache")
+	}
+	slots := int(cfg.Size / BlockSize)
+	c := &Cache{
+		cfg: cfg, full: make(chan *region, mostWaiting), stopped: make(chan struct{}),
+		index: newIndex(slots), policy: newPolicy(slots, cfg.Daily, time.Now()),
+	}
+	if err == nil {
+		c.file = file
+	}
+	c.writer.Go(c.write)
+	return c, nil
+}
+
+// Close ends the use of the cache; its views find nothing from then on. The file is closed with its disk.
+func (c *Cache) Close() {
+	c.fail(engine.ErrClosed)
+	c.writer.Wait()
+}
+
+// Stats is the state of a cache, in bytes.
+type Stats struct {
+	Size, Used uint64
+	Written    uint64 // to the SSD
+	Queued     uint64 // of full regions that wait for that
+	Damaged    uint64 // blocks that have failed their checksum
+}
+
+// Stats returns the present state.
+func (c *Cache) Stats() Stats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	st := Stats{Size: uint64(c.cfg.Size), Written: c.written, Damaged: c.health.damaged}
+	if c.err == nil {
+		st.Used, st.Queued = uint64(c.index.used)*BlockSize, c.index.added/regionSlots*regionSize-c.written
+	}
+	return st
+}
+
+// Err says why the cache is out of use, which it then stays.
+func (c *Cache) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
+}
+
+// usable reports whether readers may turn to the cache now. mu is held.
+func (c *Cache) usable() bool { return c.err == nil && c.health.late == 0 }
+
+// View is a name space in a cache, whose blocks no other view finds. A nil View has no blocks and takes none.
+type View struct {
+	c      *Cache
+	number uint32
+}
+
+// NewView returns an empty view; nil for a nil cache.
+func (c *Cache) NewView() *View {
+	if c == nil {
+		return nil
+	}
+	return &View{c, c.views.Add(1)}
+}
+
+// Object names bytes that may grow at their end and never change: one incarnation of a segment, or a file.
+type Object struct {
+	Number      uint32
+	Incarnation uint64
+}
+
+// blocks yields the offsets of the blocks that have any of the bytes from..to.
+func blocks(from, to uint32) iter.Seq[uint32] {
+	return func(yield func(uint32) bool) {
+		for off := from - from%BlockSize; off < to && yield(off); off += BlockSize {
+		}
+	}
+}
+
+// key is the hash of a block's name.
+func (v *View) key(o Object, off uint32) (h key) {
+	for _, word := range [...]uint64{uint64(v.number)<<32 | uint64(o.Number), o.Incarnation, uint64(off)} {
+		h ^= key(word)
+		h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
+		h = (h ^ h>>27) * 0x94d049bb133111eb
+		h ^= h >> 31
+	}
+	return h
+}
+
+// checksum covers all of the key, of which the index has only a part.
+func checksum(k key, block []byte) uint32 { return chunk.SumUpdate(uint32(k)^uint32(k>>32), block) }
+
+// Has reports whether Read is likely to get the bytes from..to. It does not wait for the SSD.
+func (v *View) Has(o Object, from, to uint32) bool {
+	if v == nil {
+		return false
+	}
+	c := v.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for off := range blocks(from, to) {
+		if _, ok := c.index.find(v.key(o, off), min(to-off, BlockSize)); !ok {
+			return false
+		}
+	}
+	return c.usable()
+}
+
+// located is a block that a reader has found in the index.
+type located struct {
+	key   key
+	slot  slot
+	entry entry
+}
+
+// Read fills buf with the bytes from off on, and reports whether the cache had all of them, undamaged and in time. With
+// keep, the read counts as a use of them.
+func (v *View) Read(o Object, off uint32, buf []byte, keep bool) bool {
+	if v == nil {
+		return false
+	}
+	c, to := v.c, off+uint32(len(buf))
+	mem := engine.Alloc(int((off%BlockSize + uint32(len(buf)) + BlockSize - 1) / BlockSize * BlockSize))
+	found, ops := v.locate(o, off, to, mem)
+	if found != nil && !c.read(ops) {
+		return false // the SSD may still write to mem
+	}
+	defer engine.Free(mem)
+	for i, b := range found {
+		block := mem[i*BlockSize:][:b.entry.length()]
+		if checksum(b.key, block) != b.entry.sum {
+			c.mismatch(b)
+			return false
+		}
+		if keep {
+			c.put(b.key, block, reused)
+		}
+	}
+	return found != nil && copy(buf, mem[off%BlockSize:]) == len(buf)
+}
+
+// locate finds the blocks of the bytes from..to, or returns nil. It copies those that wait for the writer to their
+// places in mem, and returns the reads for the others.
+func (v *View) locate(o Object, from, to uint32, mem []byte) (found []located, ops []*engine.Op) {
+	c := v.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var last *engine.Op
+	for off := range blocks(from, to) {
+		k := v.key(o, off)
+		i, ok := c.index.find(k, min(to-off, BlockSize))
+		if !ok || !c.usable() {
+			return nil, nil
+		}
+		target, at := mem[len(found)*BlockSize:][:BlockSize], int64(i)*BlockSize
+		found = append(found, located{k, i, c.index.entries[i]})
+		if w := slices.IndexFunc(c.waiting, func(r *region) bool { return r.number == uint32(i)/regionSlots }); w >= 0 {
+			copy(target, c.waiting[w].buf[at%regionSize:])
+			last = nil
+		} else if last != nil && last.Off+int64(len(last.Buf)) == at {
+			last.Buf = last.Buf[:len(last.Buf)+BlockSize]
+		} else {
+			last = &engine.Op{Kind: engine.Read, Buf: target, Off: at}
+			ops = append(ops, last)
+		}
+	}
+	return found, ops
+}
+
+// mismatch removes a block that has failed its checksum, unless its slot was written again during the read.
+func (c *Cache) mismatch(b located) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := c.index.entries[b.slot]; now.name == b.entry.name && now.sum == b.entry.sum {
+		c.index.remove(b.slot)
+		c.health.damaged++
+		c.strike("a block has failed its checksum")
+	}
+}
+
+// Offer shows the cache bytes that were read from a hard disk for a client. It takes the blocks that begin in them and
+// were offered before.
+func (v *View) Offer(o Object, off uint32, data []byte) {
+	for skip := -off % BlockSize; v != nil && int(skip) < len(data); skip += BlockSize {
+		v.c.put(v.key(o, off+skip), data[skip:min(int(skip)+BlockSize, len(data))], offered)
+	}
+}
+
+// Keep tells the cache that a client has read the bytes from..to again, from memory. It calls get for those of their
+// blocks that it wants.
+func (v *View) Keep(o Object, from, to uint32, get func(off uint32, block []byte) bool) {
+	if v == nil {
+		return
+	}
+	for off := range blocks(from, to) {
+		if k := v.key(o, off); v.c.wants(k, BlockSize, reused) {
+			block := engine.Alloc(BlockSize)
+			if get(off, block) {
+				v.c.put(k, block, reused)
+			}
+			engine.Free(block)
+		}
+	}
+}
+
+// Drop removes the blocks that have any of the bytes from..to.
+func (v *View) Drop(o Object, from, to uint32) {
+	if v == nil {
+		return
+	}
+	v.c.mu.Lock()
+	defer v.c.mu.Unlock()
+	for off := range blocks(from, to) {
+		if i, ok := v.c.index.find(v.key(o, off), 1); ok {
+			v.c.index.remove(i)
+		}
+	}
+}
+
+// wants reports whether put would write a block now.
+func (c *Cache) wants(k key, length int, why cause) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, ok := c.admits(k, length, why)
+	return ok
+}
+
+// admits is wants, and says whether the block is there already. mu is held.
+func (c *Cache) admits(k key, length int, why cause) (again, ok bool) {
+	i, again := c.index.find(k, uint32(length))
+	switch {
+	case c.err != nil, again && !c.index.old(i), !again && why == offered && !c.policy.seen(k):
+		return again, false
+	case c.index.added%regionSlots == 0 && len(c.waiting) == min(mostWaiting, len(c.index.entries)/regionSlots/2):
+		return again, false
+	}
+	return again, c.policy.affords(again, time.Now())
+}
+
+// put appends a block to the ring, if the policy admits it.
+func (c *Cache) put(k key, block []byte, why cause) {
+	if !c.wants(k, len(block), why) {
+		return
+	}
+	sum := checksum(k, block)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	again, ok := c.admits(k, len(block), why)
+	if !ok {
+		return
+	}
+	c.policy.spend(again)
+	i := c.index.add(k, len(block), sum)
+	if i%regionSlots == 0 {
+		c.waiting = append(c.waiting, &region{uint32(i) / regionSlots, engine.Alloc(regionSize)})
+	}
+	r := c.waiting[len(c.waiting)-1]
+	target := r.buf[i%regionSlots*BlockSize:][:BlockSize]
+	clear(target[copy(target, block):])
+	if i%regionSlots == regionSlots-1 {
+		c.full <- r // it has room for all that wait
+	}
+}

@@ -1,0 +1,88 @@
+package ssdcache
+
+// key is the hash of a block's name.
+type key uint64
+
+// slot is the place of a block in the ring.
+type slot uint32
+
+const (
+	lengthBits = 16
+	noSlot     = ^slot(0)
+
+	// indexPerSlot is the bytes of memory for a slot: its entry, half a bucket, and a hash in the ghost table.
+	indexPerSlot = 16 + 2 + 2
+)
+
+// entry describes the block in a slot.
+type entry struct {
+	name uint64 // the high bits of the key, and the length of the block; 0: the slot is empty
+	sum  uint32
+	next slot // in its bucket
+}
+
+func (e entry) length() uint32 { return uint32(e.name & (1<<lengthBits - 1)) }
+
+// index is a hash table whose entries are the slots of the ring. It has no pointers, and its size is fixed.
+type index struct {
+	entries []entry
+	buckets []slot
+	added   uint64 // blocks so far; the next one replaces the oldest
+	used    int    // slots
+}
+
+func newIndex(slots int) index {
+	x := index{entries: make([]entry, slots), buckets: make([]slot, slots/2)}
+	for i := range x.buckets {
+		x.buckets[i] = noSlot
+	}
+	return x
+}
+
+// link returns what points to the entry of a key, or else to noSlot.
+func (x *index) link(k key) *slot {
+	hash := uint64(k) >> lengthBits
+	p := &x.buckets[hash%uint64(len(x.buckets))]
+	for *p != noSlot && x.entries[*p].name>>lengthBits != hash {
+		p = &x.entries[*p].next
+	}
+	return p
+}
+
+// find returns the slot of a block, if that has at least so many bytes.
+func (x *index) find(k key, length uint32) (slot, bool) {
+	i := *x.link(k)
+	return i, i != noSlot && x.entries[i].length() >= length
+}
+
+// remove empties a slot.
+func (x *index) remove(i slot) {
+	if i == noSlot || x.entries[i].name == 0 {
+		return
+	}
+	*x.link(key(x.entries[i].name)) = x.entries[i].next
+	x.entries[i] = entry{}
+	x.used--
+}
+
+// add gives a block the next slot of the ring. The first slot of a region evicts all of it.
+func (x *index) add(k key, length int, sum uint32) slot {
+	i := slot(x.added % uint64(len(x.entries)))
+	if i%regionSlots == 0 {
+		for old := range slot(regionSlots) {
+			x.remove(i + old)
+		}
+	}
+	x.remove(*x.link(k))
+	x.entries[i] = entry{name: uint64(k)>>lengthBits<<lengthBits | uint64(length), sum: sum, next: noSlot}
+	*x.link(k) = i
+	x.added++
+	x.used++
+	return i
+}
+
+// old reports whether a slot is in the quarter of the ring that is overwritten next.
+func (x *index) old(i slot) bool {
+	n := uint64(len(x.entries))
+	return (x.added-1-uint64(i))%n >= n/4*3
+}
