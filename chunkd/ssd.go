@@ -126,10 +126,10 @@ func (d *ssd) openCache(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	d.cache, err = ssdcache.Open(ssdcache.Config{
+	d.cache = ssdcache.Open(ssdcache.Config{
 		Disk: d.disk, Name: cacheName, Size: d.cacheSize, Daily: int64(cmp.Or(cfg.SSDWrites, total)), Log: cfg.Log.With("dir", d.path),
 	})
-	return err
+	return nil
 }
 
 // openDisk opens the directory or device. It makes no directory, which would be on the system's disk after a typing error.
@@ -230,10 +230,16 @@ func (d *ssd) size(cfg *Config) (int64, error) {
 
 // failure says why the server does not use its SSD, or a part of it.
 func (d *ssd) failure() error {
-	if d.cache == nil {
+	if d.disk == nil {
 		return d.err
 	}
-	return d.cache.Err()
+	if err := d.logs.Err(); err != nil {
+		return fmt.Errorf("the log has failed: %w", err)
+	}
+	if err := d.cache.Err(); err != nil {
+		return fmt.Errorf("the read cache has failed: %w", err)
+	}
+	return nil
 }
 
 // close waits no longer than so long for an SSD that hangs.

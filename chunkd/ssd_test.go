@@ -161,11 +161,13 @@ func TestSSDInBeats(t *testing.T) {
 		})
 	}
 	readUntil("the SSD has hits", func(d wire.SSDUse) bool {
-		return d.Path == cfg.SSD && !d.Failed && d.Cache.Hits > 0 && d.Cache.Limit == 32<<20 && d.Written > 0
+		return d.Path == cfg.SSD && !d.Failed && d.Cache.Hits > 0 && d.Cache.Limit == 32<<20 && d.Written > 0 && d.LogSize > 0
 	})
 	disk.Inject(sim.Fault{Effect: sim.Fail})
 	readUntil("it has failed", func(d wire.SSDUse) bool { return d.Failed && d.Cache.Bytes == 0 })
 	if why := ssdFailure(s); !strings.Contains(why, "input/output error") {
 		t.Errorf("the server reports %q", why)
 	}
+	u.write(wire.Write{Chunk: 2, Create: true, Sync: true}, []byte("data"))
+	eventually(t, "the log is named", func() bool { return strings.Contains(ssdFailure(s), "the log has failed") })
 }

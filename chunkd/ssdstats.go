@@ -9,9 +9,10 @@ func (s *Server) ssdUse() (use wire.SSDUse) {
 		return use
 	}
 	use.Path, use.Failed = d.path, d.failure() != nil
-	if d.cache != nil {
-		st := d.cache.Stats()
-		use.Written, use.Cache = st.Written, wire.CacheUse{
+	if d.disk != nil {
+		st, logs := d.cache.Stats(), d.logs.Stats()
+		use.Backlog, use.LogSize, use.Written = uint64(logs.Backlog), uint64(logs.Size), st.Written+uint64(logs.Written)
+		use.Cache = wire.CacheUse{
 			Bytes: st.Used, Limit: st.Size,
 			Hits:   s.met.set.GetOrCreateCounter("varve_segment_ssd_hits_total").Get(),
 			Misses: s.met.set.GetOrCreateCounter("varve_segment_ssd_misses_total").Get(),

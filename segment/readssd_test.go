@@ -24,9 +24,7 @@ type tiered struct {
 
 func newTiered(t *testing.T) *tiered {
 	p := &tiered{spindle: cachedSpindle(t, newCache(tieredMemory)), ssd: sim.New(sim.Config{})}
-	var err error
-	p.cache, err = ssdcache.Open(ssdcache.Config{Disk: p.ssd, Name: "cache", Size: 32 << 20, Daily: 1 << 40, Log: testLog})
-	p.must(err)
+	p.cache = ssdcache.Open(ssdcache.Config{Disk: p.ssd, Name: "cache", Size: 32 << 20, Daily: 1 << 40, Log: testLog})
 	t.Cleanup(func() {
 		p.cache.Close()
 		p.must(p.ssd.Close())

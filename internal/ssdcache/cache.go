@@ -38,7 +38,7 @@ const (
 type Config struct {
 	Disk  engine.Disk
 	Name  string // of the file
-	Size  int64  // bytes, at least 4 MiB
+	Size  int64  // bytes of the file
 	Daily int64  // bytes that may be written in a day
 	Log   *slog.Logger
 }
@@ -67,30 +67,27 @@ type region struct {
 	buf    []byte
 }
 
-// Open starts an empty cache. It takes the file of an earlier one, or removes that if its size differs. A new file is
-// made in the background.
-func Open(cfg Config) (*Cache, error) {
-	cfg.Size -= cfg.Size % regionSize
-	file, err := cfg.Disk.Open(cfg.Name)
-	if err == nil && file.Size() != cfg.Size {
-		file, err = nil, errors.Join(file.Close(), cfg.Disk.Remove(cfg.Name))
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	if cfg.Size < 2*regionSize {
-		return nil, errors.New("there is no room for a read cache")
-	}
+// Open starts an empty cache, which has Err if the SSD fails. It takes the file of an earlier one, or removes that if
+// its size differs. A new file is made in the background.
+func Open(cfg Config) *Cache {
+	cfg.Size = max(cfg.Size/regionSize, 2) * regionSize
 	slots := int(cfg.Size / BlockSize)
 	c := &Cache{
 		cfg: cfg, full: make(chan *region, mostWaiting), stopped: make(chan struct{}),
 		index: newIndex(slots), policy: newPolicy(slots, cfg.Daily, time.Now()),
 	}
-	if err == nil {
+	file, err := cfg.Disk.Open(cfg.Name)
+	if err == nil && file.Size() == cfg.Size {
 		c.file = file
+	} else if err == nil {
+		err = errors.Join(file.Close(), cfg.Disk.Remove(cfg.Name))
 	}
-	c.writer.Go(c.write)
-	return c, nil
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.fail(err)
+	} else {
+		c.writer.Go(c.write)
+	}
+	return c
 }
 
 // Close ends the use of the cache; its views find nothing from then on. The file is closed with its disk.

@@ -34,10 +34,7 @@ type bench struct {
 func run(t *testing.T, capacity, daily int64, test func(b *bench)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := sim.New(sim.Config{Capacity: capacity})
-		c, err := Open(Config{Disk: d, Name: "cache", Size: testSize, Daily: daily, Log: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := Open(Config{Disk: d, Name: "cache", Size: testSize, Daily: daily, Log: slog.New(slog.DiscardHandler)})
 		defer d.Close()
 		defer c.Close()
 		test(&bench{c, t, d, c.NewView(), make([]byte, BlockSize)})
@@ -247,5 +244,25 @@ func TestFullSSD(t *testing.T) {
 		if hits := b.pass(0, 10) + b.pass(0, 10) + b.pass(0, 10); hits > 0 || !errors.Is(b.Err(), syscall.ENOSPC) {
 			t.Errorf("%d hits, %v", hits, b.Err())
 		}
+	})
+}
+
+func TestFileOfAnEarlierCache(t *testing.T) {
+	run(t, testSize, 1<<40, func(b *bench) {
+		b.warm(regionSlots)
+		for _, size := range []int64{testSize, testSize / 2} {
+			b.Close()
+			if err := b.file.Close(); err != nil {
+				t.Fatal(err)
+			}
+			cfg := b.cfg
+			cfg.Size = size
+			b.Cache = Open(cfg)
+			if b.view = b.NewView(); b.pass(0, regionSlots) > 0 || b.Err() != nil || b.file.Size() != size {
+				t.Errorf("a cache of %d bytes does not start empty, or fails with %v", size, b.Err())
+			}
+			b.warm(regionSlots)
+		}
+		b.Close()
 	})
 }
