@@ -31,6 +31,7 @@ func (d orderDisk) PutOrigin(id chunk.ID, origin []byte) error {
 	_, err := d.store.Write(segment.Write{
 		Chunk: replica.OriginOf(id), Version: replica.OriginVersion, Create: true, Len: uint32(len(origin)), Data: origin,
 		Reclaim: true, // a fold waits for it
+		Direct:  true, // it is never open, so no audit would miss it after a lost log
 	})
 	if err == nil {
 		d.origins.Add(1)

@@ -30,7 +30,8 @@ type Report struct {
 	Damages      uint64   `json:"damages"`
 	IndexDamages uint64   `json:"index_damages,omitempty"` // those of them that cost no data
 	Damaged      []string `json:"damaged_chunks,omitempty"`
-	Problems     []string `json:"problems,omitempty"` // of the log, as sentences
+	Problems     []string `json:"problems,omitempty"`  // of the log, as sentences
+	NeedsWAL     bool     `json:"needs_wal,omitempty"` // its last writes may be on an SSD only, or lost with that
 	Took         float64  `json:"seconds"`
 }
 
@@ -47,7 +48,7 @@ func Check(dir string, at func(n, segments uint32)) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	rep := &Report{Dir: dir}
+	rep := &Report{Dir: dir, NeedsWAL: Ledger{s}.LogLost()}
 	atStart := s.stat.indexErrors.Get()
 	damaged := make(map[chunk.ID]bool)
 	var reading sync.WaitGroup

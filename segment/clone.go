@@ -76,13 +76,7 @@ func (s *Store) beginClone(
 	}
 	defer s.index.unpin(from)
 	s.checkpoints.seeks += lookSeeks // a start reads the seal, and the map of the other chunk
-	s.still[from]++
-	defer func() {
-		if s.still[from]--; s.still[from] == 0 {
-			delete(s.still, from)
-			s.changed.Broadcast()
-		}
-	}()
+	defer s.holdStill(from)()
 	for {
 		if err := s.usable(); err != nil {
 			return nil, err

@@ -53,14 +53,14 @@ func InspectWAL(path string, w io.Writer, asJSON bool) error {
 
 func viewOfRecord(r wal.Record) *recordView {
 	v := &recordView{Log: fmt.Sprintf("%016x", r.Log), Number: r.Number, Off: r.Off, Entries: []walEntryView{}}
-	entries, err := decodeWALEntries(nil, r.Payload)
+	record, err := decodeWALRecord(r.Payload)
 	if r.Err != nil {
 		err = r.Err
 	}
 	if err != nil {
 		v.Damage = err.Error()
 	}
-	for _, e := range entries {
+	for _, e := range record.entries {
 		v.Entries = append(v.Entries, walEntryView{e.seq, entryView{
 			Kind: kindName(e.kind), Chunk: e.chunk, Version: e.version, Writes: e.writes, Off: e.off, Len: e.len, Sums: len(e.sums),
 		}})

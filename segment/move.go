@@ -339,6 +339,9 @@ func (c *cleaner) moveState(id chunk.ID) error {
 		}
 		return r, c.from.has(r.state) && r.refs > 1 // other segments may have older entries
 	}
+	if _, ok := needed(); ok {
+		defer s.holdStill(id)() // a busy writer would always have something on its way
+	}
 	for {
 		r, ok := needed()
 		if !ok {

@@ -138,7 +138,7 @@ func (r *recovery) end() error {
 // run recovers, with the checkpoint that was begun with, if any.
 func (r *recovery) run() error {
 	r.lookAll()
-	for _, step := range []func() error{r.mark, r.cut, r.noteWALEnd, r.useCheckpoint, r.repair, r.judge, r.switchOver, r.replay, r.settle} {
+	for _, step := range []func() error{r.mark, r.cut, r.readWAL, r.useCheckpoint, r.repair, r.judge, r.switchOver, r.replay, r.settle} {
 		if err := step(); err != nil {
 			return err
 		}

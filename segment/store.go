@@ -126,7 +126,7 @@ type Store struct {
 	loading     map[chunk.ID]bool // chunks whose maps are being read
 	frames      frameLog
 	imports     map[uint64]*Import
-	still       map[chunk.ID]int // chunks that take no data for a moment, because so many clones begin
+	still       map[chunk.ID]int // chunks that take no data for a moment: see holdStill
 	lsn         uint64           // last LSN given out
 	frameMax    uint32           // bytes of a frame
 	partMax     uint32           // bytes of one data entry
@@ -269,11 +269,17 @@ func Open(cfg Config) (*Store, error) {
 		err = cmp.Or(s.containers.err(), err)
 		return nil, errors.Join(fmt.Errorf("open segment store: %w", err), s.closeFiles())
 	}
-	s.readOnly = cfg.inMemory() && !cfg.offline
-	if s.readOnly {
-		s.workers.Add(1)
-		go s.watch()
-	} else if s.step == nil && !cfg.offline {
+	if err := s.start(&cfg); err != nil {
+		s.Abandon(err)
+		_ = s.Close() // it has the same error
+		return nil, fmt.Errorf("open segment store: %w", err)
+	}
+	return s, nil
+}
+
+// start makes a store that has recovered ready for its callers.
+func (s *Store) start(cfg *Config) error {
+	if s.step == nil && !cfg.inMemory() {
 		s.running = true
 		s.makeBallast()
 		s.workers.Add(5)
@@ -288,12 +294,19 @@ func Open(cfg Config) (*Store, error) {
 		go s.prepareLoop()
 		s.wakeKeeper()
 	}
-	if err := s.openWAL(&cfg); err != nil {
-		s.Abandon(err)
-		_ = s.Close() // it has the same error
-		return nil, fmt.Errorf("open segment store: %w", err)
+	switch err := s.replayWAL(); {
+	case err != nil || cfg.offline:
+		return err
+	case cfg.inMemory():
+		s.mu.Lock()
+		s.readOnly = true
+		s.unlock()
+		s.workers.Add(1)
+		go s.watch()
+	case cfg.WAL != nil && s.sched.hdd:
+		return s.wal.attach()
 	}
-	return s, nil
+	return nil
 }
 
 func (s *Store) open(cfg *Config) error {

@@ -4,10 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
-	"reflect"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -16,6 +12,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/status"
 )
 
 // hybrid is a spindle with an SSD.
@@ -106,10 +103,7 @@ func TestWhatPassesTheWALBy(t *testing.T) {
 			return p.Sync([]chunk.ID{2})
 		},
 		"stream after a small write": func(p *hybrid) error {
-			for off := blockSize; off < 4<<20; off += 1 << 20 {
-				p.put(1, off, 1<<20)
-			}
-			return p.Sync([]chunk.ID{1})
+			return p.put(1, blockSize, 1<<20).Wait()
 		},
 		"direct":  func(p *hybrid) error { return p.synced(Write{Chunk: 1, Version: 1, Data: []byte("x"), Direct: true}) },
 		"trim":    func(p *hybrid) error { return p.synced(Write{Chunk: 1, Version: 1, What: WriteTrim, Off: 1}) },
@@ -338,73 +332,99 @@ func TestWALWithGoroutines(t *testing.T) {
 	all.Wait()
 }
 
-func sampleRecord() (b []byte, entries []walEntry) {
-	data := fill(100, 1)
-	entries = []walEntry{
-		{entry{kind: kindData, chunk: 7, version: 3, writes: flagOpen | 2, off: 4090, len: 100}, 11, chunk.AppendSums(nil, 4090, data), data},
-		{entry: entry{kind: kindZero, chunk: 7, version: 3, writes: flagOpen | 3, off: 5, len: 6}, seq: 11},
-		{entry: entry{kind: kindState, chunk: 7, version: 4}, seq: 12},
-		{entry: entry{kind: kindDelete, chunk: 8}, seq: 12},
-	}
-	for _, e := range entries {
-		var sums []byte
-		for _, sum := range e.sums {
-			sums = le.AppendUint32(sums, sum)
-		}
-		b = appendWALEntry(b, e.seq, &e.entry, sums, e.data)
-	}
-	return b, entries
-}
-
-func TestWALFormat(t *testing.T) {
-	b, entries := sampleRecord()
-	golden(t, "wal-entries", b)
-	got, err := decodeWALEntries(nil, b)
-	for i := range got {
-		if len(got[i].sums) == 0 {
-			got[i].sums = nil
-		}
-	}
-	if err != nil || !reflect.DeepEqual(got, entries) {
-		t.Errorf("decoded %+v, %v", got, err)
-	}
-	block, s := make([]byte, blockSize), sampleSuper()
-	s.clones, s.wal = true, walState{id: 0x1122334455667788, from: 99, lost: true}
-	s.put(block, 2)
-	golden(t, "superblock-wal", block)
-	if got, err := decodeSuper(block, 2); err != nil || !reflect.DeepEqual(got, s) {
-		t.Errorf("decoded %+v, %v", got, err)
-	}
-}
-
-func FuzzWALEntries(f *testing.F) {
-	b, _ := sampleRecord()
-	f.Add(b)
-	f.Fuzz(func(t *testing.T, b []byte) {
-		entries, _ := decodeWALEntries(nil, b)
-		for _, e := range entries {
-			if e.kind == kindData && (len(e.data) != int(e.len) || len(e.sums) != e.pieces()) || uint64(e.off)+uint64(e.len) > chunk.Size {
-				t.Fatalf("accepted %+v", e.entry)
-			}
-		}
-	})
-}
-
-func TestInspectWAL(t *testing.T) {
+func TestWALIsNotReplayedOverAGap(t *testing.T) {
 	t.Parallel()
-	p := newHybrid(t, wal.MinSize)
-	p.appendSynced(2)
-	f, err := p.ssd.Open(p.walFile())
-	p.must(err)
-	b, path := engine.Alloc(wal.MinSize), filepath.Join(t.TempDir(), "wal")
-	p.must(errors.Join(f.ReadAt(b, 0), os.WriteFile(path, b, 0o600)))
-	for asJSON, want := range map[bool]string{false: "version 1 writes 2 bytes 4096+4096", true: `"writes":2,"off":4096,"len":4096`} {
-		var out strings.Builder
-		if p.must(InspectWAL(path, &out, asJSON)); !strings.Contains(out.String(), want) {
-			t.Errorf("no %s in\n%s", want, &out)
+	p := newHybrid(t, 1<<20)
+	p.appendSynced(1)
+	p.must(p.SetVersion(1, 1))
+	earlier := p.disk.CrashClone(sim.Oldest)
+	p.must(p.put(1, blockSize, 1<<20).Wait())
+	p.appendSynced(1)
+	q := openHybrid(t, earlier, p.ssd.CrashClone(sim.Oldest), 1<<20, p.want)
+	if info, _ := q.Stat(1); info.Writes != 1 || !(Ledger{q.Store}).LogLost() {
+		t.Errorf("the chunk is %+v, or no loss is noticed", info)
+	}
+}
+
+func TestOverlappingSyncsReturnToTheWAL(t *testing.T) {
+	t.Parallel()
+	p := newHybrid(t, 8<<20)
+	p.put(1, 0, bulkSize)
+	before, waiting := p.disk.Stats().Writes, 0
+	for n := 0; n < 200; p.disk.Step() {
+		for ; waiting < 4; n, waiting = n+1, waiting+1 {
+			p.put(1, n*blockSize, blockSize).Then(func(error) { waiting-- })
 		}
+		p.ssd.Drain()
 	}
-	if err := InspectWAL(filepath.Dir(path), new(strings.Builder), false); err == nil || !strings.Contains(err.Error(), "wal-*") {
-		t.Errorf("a directory: %v", err)
+	if n := p.disk.Stats().Writes - before; n > 10 {
+		t.Errorf("the hard disk has taken %d writes", n)
 	}
+}
+
+// TestCleanerHoldsABusyWriter empties the segment with the commit of a chunk that gets a new write whenever the last is
+// acknowledged.
+func TestCleanerHoldsABusyWriter(t *testing.T) {
+	t.Parallel()
+	p := newHybrid(t, 8<<20)
+	imp, err := p.Begin(1, 1)
+	p.must(err)
+	p.must(errors.Join(imp.Write(0, fill(blockSize, 1), nil), imp.Commit()))
+	for i := range 10 {
+		p.put(2, i<<20, 1<<20)
+	}
+	p.must(errors.Join(p.Sync([]chunk.ID{2}), p.Delete([]chunk.ID{2})))
+	writes, waiting := 0, false
+	p.step = func() bool {
+		for range 3 {
+			if !waiting && writes < 600 && p.still[1] == 0 { // else Write would wait
+				writes, waiting = writes+1, true
+				p.put(1, 0, blockSize).Then(func(error) { waiting = false })
+			}
+			p.ssd.Drain()
+		}
+		return p.disk.Step()
+	}
+	p.step()
+	for i := 0; i < 12 && p.stat.cleaned.Get() == 0; i++ {
+		p.Keep()
+	}
+	if p.stat.cleaned.Get() == 0 || writes > 300 {
+		t.Errorf("%d segments were cleaned in the time of %d writes", p.stat.cleaned.Get(), writes)
+	}
+}
+
+func TestWALIsReplayedToADiskThatIsOnlyRead(t *testing.T) {
+	t.Parallel()
+	p := newHybrid(t, 1<<20)
+	p.appendSynced(50)
+	disk, ssd := p.disk.CrashClone(sim.Oldest), p.ssd.CrashClone(sim.Oldest)
+	disk.SetMode(sim.Auto)
+	ssd.SetMode(sim.Auto)
+	s, err := Open(Config{Disk: onlyRead{disk}, Medium: engine.HDD, Limit: 1 << 30, WAL: wal.New(ssd, 0)})
+	p.must(err)
+	(&hybrid{spindle: &spindle{Manual: &Manual{s}, t: t, want: p.want}}).whole()
+	p.must(s.Close())
+	p.crashed(ssd).whole()
+}
+
+// onlyRead passes for a disk from OpenReadOnly.
+type onlyRead struct{ engine.Disk }
+
+func (onlyRead) Backend() string { return readOnlyBackend }
+
+func TestReplayWithoutSpaceFailsAndKeepsTheWAL(t *testing.T) {
+	t.Parallel()
+	p := newHybrid(t, 1<<20)
+	p.appendSynced(1)
+	p.must(p.SetVersion(1, 1))
+	p.appendSynced(5)
+	disk, ssd := p.disk.CrashClone(sim.Oldest), p.ssd.CrashClone(sim.Oldest)
+	disk.SetMode(sim.Auto)
+	ssd.SetMode(sim.Auto)
+	disk.Inject(sim.Fault{Effect: sim.Fail, Err: syscall.ENOSPC, Kinds: []engine.Kind{engine.Write, engine.WriteSync}, File: containerName(0)})
+	if _, err := Open(Config{Disk: disk, Medium: engine.HDD, Limit: 1 << 30, WAL: wal.New(ssd, 0)}); !errors.Is(err, status.NoSpace) {
+		t.Errorf("open: %v", err)
+	}
+	openHybrid(t, disk.CrashClone(sim.Oldest), ssd, 0, p.want).whole()
 }

@@ -52,6 +52,38 @@ type walEntry struct {
 	data []byte
 }
 
+// walPrefixSize is the bytes of a record before its entries.
+const walPrefixSize = 8 * heads
+
+// appendWALPrefix encodes how far the hard disk is. The entries of the record may build on all of that.
+func appendWALPrefix(b []byte, all *[heads]head) []byte {
+	for i := range all {
+		b = le.AppendUint64(b, all[i].durable.seq)
+	}
+	return b
+}
+
+// walRecord is what a record holds.
+type walRecord struct {
+	durable [heads]uint64 // the last durable frame of each head when it was written
+	entries []walEntry
+}
+
+// decodeWALRecord decodes a payload, in which the data of the entries stays. That of a log's first record is empty.
+func decodeWALRecord(b []byte) (r walRecord, err error) {
+	if len(b) == 0 {
+		return r, nil
+	}
+	if len(b) < walPrefixSize {
+		return r, fmt.Errorf("a record of %d bytes", len(b))
+	}
+	for i := range r.durable {
+		r.durable[i] = le.Uint64(b[8*i:])
+	}
+	r.entries, err = decodeWALEntries(b[walPrefixSize:])
+	return r, err
+}
+
 // walEntrySize is the bytes that appendWALEntry adds.
 func walEntrySize(e *entry) int {
 	if e.kind != kindData {
@@ -71,8 +103,7 @@ func appendWALEntry(b []byte, seq uint64, e *entry, sums, buf []byte) []byte {
 	return append(append(b, sums...), buf[e.pos:e.pos+e.len]...)
 }
 
-// decodeWALEntries appends the entries of a record to list. Their data stays in b.
-func decodeWALEntries(list []walEntry, b []byte) ([]walEntry, error) {
+func decodeWALEntries(b []byte) (list []walEntry, _ error) {
 	for len(b) > 0 {
 		if len(b) < 8 {
 			return nil, errors.New("a record ends inside of an entry")

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -15,89 +16,127 @@ import (
 // disk, and they can be logged again as if they were new. Each sets bytes, version and writes without regard to what was
 // there. So after a crash during the replay, it begins again with the same entry.
 
-// noteWALEnd records which frames the crash has cost, before recovery gives their numbers to others.
-func (r *recovery) noteWALEnd() error {
-	s := r.s
+// readWAL reads the entries that the crash has cost, or notes that they are lost. It must come before recovery gives the
+// numbers of their frames to others.
+func (r *recovery) readWAL() error {
+	s, next := r.s, r.s.super.wal
+	if next.id == 0 {
+		return nil
+	}
+	next.from = cmp.Or(next.from, r.lastFrame(headSmall)+1)
+	entries, err := r.walEntries(next)
+	if noDescriptors(err) {
+		return fmt.Errorf("write-ahead log: %w", err)
+	} else if err != nil {
+		s.log.Error("the write-ahead log of the last start is lost; copies that were being written may lack their last seconds",
+			"disk", fmt.Sprintf("%016x", s.diskID), "why", err)
+		next = walState{lost: true}
+	}
+	s.wal.recovered = entries
+	return s.changeSuper(func(p *super) { p.wal = next })
+}
+
+// lastFrame is the number of the last frame of a head that counts.
+func (r *recovery) lastFrame(head int) uint64 { return max(r.keep[head], r.marks[head].seq) }
+
+// walEntries returns the entries that the hard disk lacks, or why they cannot be had.
+func (r *recovery) walEntries(w walState) (entries []walEntry, err error) {
+	s, wanted := r.s, wal.Wanted{Disk: r.s.diskID, ID: w.id, From: w.from}
+	if s.wal.device == nil {
+		return nil, errors.New("there is no SSD")
+	}
 	for _, fd := range r.found {
-		s.wal.witnessed = max(s.wal.witnessed, fd.walRecord)
+		wanted.Durable = max(wanted.Durable, fd.walRecord)
 	}
-	if s.super.wal.id == 0 || s.super.wal.from != 0 {
-		return nil
+	payloads, err := s.wal.device.Read(wanted)
+	if err != nil {
+		return nil, err
 	}
-	return s.changeSuper(func(p *super) { p.wal.from = max(r.keep[headSmall], r.marks[headSmall].seq) + 1 })
+	for _, payload := range payloads {
+		record, err := decodeWALRecord(payload)
+		if err != nil {
+			return nil, err
+		}
+		for head, seq := range record.durable {
+			if seq > r.lastFrame(head) { // the entries would hide the gap: they have the full count of writes
+				return nil, errors.New("the hard disk is an earlier copy of itself, and lacks what the log builds on")
+			}
+		}
+		entries = append(entries, record.entries...)
+	}
+	return slices.DeleteFunc(entries, func(e walEntry) bool { return e.seq < w.from }), nil
 }
 
-// openWAL replays the log that the hard disk depends on, and makes a new one. The store works, and has no callers yet.
-func (s *Store) openWAL(cfg *Config) error {
+// replayWAL logs the entries from readWAL again, durably. The store has no callers yet.
+func (s *Store) replayWAL() error {
 	s.mu.Lock()
-	old := s.super.wal
+	named, entries := s.super.wal.id != 0, s.wal.recovered
+	s.wal.recovered = nil
+	err := s.logAllAgain(entries)
 	s.unlock()
-	if old.id != 0 {
-		entries, lost := s.readWAL(old, cfg.inMemory())
-		if lost != nil {
-			s.log.Error("the write-ahead log of the last start is lost; copies that were being written may lack their last seconds",
-				"disk", fmt.Sprintf("%016x", s.diskID), "why", lost)
-		}
-		if err := s.replayWAL(entries); err != nil {
-			return fmt.Errorf("replay of the write-ahead log: %w", err)
-		}
-		if err := s.changeSuper(func(p *super) { p.wal = walState{lost: old.lost || lost != nil} }); err != nil {
-			return err
-		}
+	if err != nil {
+		return fmt.Errorf("replay of the write-ahead log: %w", err)
 	}
-	if cfg.WAL == nil || !s.sched.hdd || cfg.inMemory() {
+	if !named {
 		return nil
 	}
-	return s.wal.attach()
+	s.log.Info("write-ahead log replayed", "disk", fmt.Sprintf("%016x", s.diskID), "entries", len(entries))
+	return s.changeSuper(func(p *super) { p.wal = walState{lost: p.wal.lost} })
 }
 
-// readWAL returns the entries that the hard disk lacks, or why they cannot be had.
-func (s *Store) readWAL(w walState, inMemory bool) (entries []walEntry, err error) {
-	switch {
-	case inMemory:
-		return nil, errors.New("it is not replayed to a disk that is only read")
-	case s.wal.device == nil:
-		return nil, errors.New("the chunkserver has no SSD")
-	}
-	records, err := s.wal.device.Read(wal.Wanted{Disk: s.diskID, ID: w.id, Durable: s.wal.witnessed, From: w.from})
-	for i := 0; i < len(records) && err == nil; i++ {
-		entries, err = decodeWALEntries(entries, records[i])
-	}
-	return slices.DeleteFunc(entries, func(e walEntry) bool { return e.seq < w.from }), err
-}
-
-// replayWAL logs entries again, durably.
-func (s *Store) replayWAL(entries []walEntry) error {
+// logAllAgain logs entries and waits for their frames. mu is held; it is given up.
+func (s *Store) logAllAgain(entries []walEntry) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	s.mu.Lock()
-	defer s.unlock()
+	var last [heads]*frame
 	for i := range entries {
-		// A chunk whose map is lost was announced as damaged.
-		if err := s.logAgain(&entries[i]); err != nil && !errors.Is(err, status.Corrupt) {
+		if err := s.roomWithoutKeeper(); err != nil {
 			return err
+		}
+		f, err := s.logAgain(&entries[i])
+		if err != nil && !errors.Is(err, status.Corrupt) { // a chunk whose map is lost was announced as damaged
+			return err
+		} else if f != nil {
+			last[f.head.n] = f
 		}
 	}
 	s.opened.doubtAll(&s.index.dir)
-	s.log.Info("write-ahead log replayed", "disk", fmt.Sprintf("%016x", s.diskID), "entries", len(entries))
-	return s.frames.settle()
+	s.unlock()
+	defer s.mu.Lock()
+	for _, f := range last {
+		if err := (Ticket{f}).wait(0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// roomWithoutKeeper brings a segment to hand for a store that is only read, which has no keeper. mu is held; it is given up.
+func (s *Store) roomWithoutKeeper() error {
+	for !s.running && s.step == nil && s.free.atHand() <= metaFloor {
+		s.unlock()
+		provided := s.provide()
+		if s.mu.Lock(); !provided {
+			return status.Errorf(status.NoSpace, "disk %016x has no free segment; open it for writing", s.diskID)
+		}
+	}
+	return nil
 }
 
 // logAgain logs an entry of the write-ahead log. It was accepted once, so it may use the reserve. mu is held; it is given up.
-func (s *Store) logAgain(w *walEntry) error {
+func (s *Store) logAgain(w *walEntry) (*frame, error) {
 	e := w.entry
 	if e.kind == kindDelete {
-		_, err := s.delete(e.chunk, math.MaxUint32)
-		return err
+		return s.delete(e.chunk, math.MaxUint32)
 	}
 	if err := s.pin(e.chunk); err != nil {
-		return err
+		return nil, err
 	}
 	defer s.index.unpin(e.chunk)
 	f, pos, err := s.reserve(&part{chunk: e.chunk, off: e.off}, true, uint32(len(w.data)), len(w.sums))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if r := s.index.find(e.chunk); r != nil && e.kind == kindState {
 		e.hide, e.base = r.hide, r.base
@@ -105,5 +144,5 @@ func (s *Store) logAgain(w *walEntry) error {
 	e.lsn, e.pos = s.nextLSN(), pos
 	copy(f.buf[pos:], w.data)
 	s.log1(f, &e, w.sums)
-	return nil
+	return f, nil
 }

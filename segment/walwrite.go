@@ -27,7 +27,7 @@ type walWriter struct {
 	device *wal.Device // constant; may be nil
 	log    *wal.Log    // nil: there is none
 
-	witnessed uint64 // the highest number of a record that recovery has found in a frame
+	recovered []walEntry // that recovery has read, until they are replayed
 
 	copied position // the log has the entries before it, unless the hard disk has them
 	next   frame    // stands for the next record: only its callers are used
@@ -52,6 +52,16 @@ func (w *walWriter) usable() bool {
 
 // serves reports whether callers wait for the log in place of a frame.
 func (w *walWriter) serves(f *frame) bool { return f.head.n == headSmall && w.usable() }
+
+// holdsBack reports whether a small write waits until its chunk may leave the head h. Synced writes that overlap in time
+// would otherwise stay there, and so off the log, for good.
+func (w *walWriter) holdsBack(p *part, h *head) bool {
+	if h.n == headSmall || p.bulk || len(p.data) == 0 || !w.usable() {
+		return false
+	}
+	f := w.s.frames.frameOf(w.s.index.find(p.chunk))
+	return f != nil && f.prompt
+}
 
 // nextRecord returns what such a caller waits for.
 func (w *walWriter) nextRecord() *frame {
@@ -100,8 +110,8 @@ func (w *walWriter) send() bool {
 		s.frames.answer(&w.next, nil)
 		return true
 	}
-	op, ok := w.log.Begin(end.seq, size, func(b []byte) {
-		b = b[:0]
+	op, ok := w.log.Begin(end.seq, walPrefixSize+size, func(b []byte) {
+		b = appendWALPrefix(b[:0], &s.frames.heads)
 		_ = w.eachNew(func(f *frame, at position, e *entry, sums []byte) error {
 			b = appendWALEntry(b, at.seq, e, sums, f.buf)
 			return nil
@@ -246,17 +256,21 @@ func (s *Store) hasWAL() bool {
 func (w *walWriter) detach() error {
 	s := w.s
 	s.mu.Lock()
-	log := w.log
-	if log == nil {
+	if s.super.wal.id == 0 {
 		s.unlock()
 		return nil
 	}
-	log.Forget()
-	w.log, s.sched.stale = nil, true
+	log := w.log // nil if an earlier call could not write the superblock
+	if w.log, s.sched.stale = nil, s.sched.hdd; log != nil {
+		log.Forget()
+	}
 	err := cmp.Or(s.frames.settle(), s.failed)
 	s.unlock()
 	if err == nil {
 		err = s.changeSuper(func(p *super) { p.wal.id = 0 })
+	}
+	if log == nil {
+		return err
 	}
 	if err := log.Close(err != nil); err != nil && w.device.Err() == nil {
 		s.log.Warn("write-ahead log not removed", "error", err)

@@ -246,7 +246,7 @@ func (s *Store) writeParts(p *part, fill func(entry) (entry, error)) (*frame, er
 			return last, err
 		}
 		s.log1(f, &e, p.sums[:pieces])
-		f.direct = f.direct || p.direct
+		f.direct = f.direct || p.direct || p.bulk
 		if p.spare(n) > 0 {
 			s.logBeside(f, &p.beside, e.version)
 		}
@@ -409,7 +409,7 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 			continue
 		}
 		full, held := false, !urgent && !s.mayEnter()
-		if urgent || !held && (p.gathered || !s.short.on && s.still[p.chunk] == 0) {
+		if urgent || !held && (p.gathered || !s.short.on && s.still[p.chunk]+s.still[p.beside.Chunk] == 0) {
 			if h := s.frames.headFor(p, h); h != nil {
 				if f, pos, ok := s.tryReserve(h, p, urgent, n, pieces); ok {
 					s.enter(n)
@@ -440,6 +440,17 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 	}
 }
 
+// holdStill makes data for a chunk wait until release is called. mu is held for both.
+func (s *Store) holdStill(id chunk.ID) (release func()) {
+	s.still[id]++
+	return func() {
+		if s.still[id]--; s.still[id] == 0 {
+			delete(s.still, id)
+			s.changed.Broadcast()
+		}
+	}
+}
+
 // headOf returns the head where an entry of a chunk must go, h if it is free to choose.
 // mu is held.
 func (fl *frameLog) headOf(id chunk.ID, h *head) *head {
@@ -450,9 +461,11 @@ func (fl *frameLog) headOf(id chunk.ID, h *head) *head {
 }
 
 // headFor returns the head where the next part must go with what is beside it; nil: the last
-// entries of the two are on their way in different heads. mu is held.
+// entries of the two are on their way in different heads, or the part waits for the small head. mu is held.
 func (fl *frameLog) headFor(p *part, h *head) *head {
-	h = fl.headOf(p.chunk, h)
+	if h = fl.headOf(p.chunk, h); fl.s.wal.holdsBack(p, h) {
+		return nil
+	}
 	if p.beside.Chunk == 0 {
 		return h
 	}

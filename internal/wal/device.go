@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/engine"
@@ -77,7 +78,7 @@ const FilePrefix = "wal-"
 func fileName(disk uint64) string { return fmt.Sprintf("%s%016x", FilePrefix, disk) }
 
 // Create makes an empty log for a hard disk, in place of any that it had. Its records are numbered from first on. An
-// error fails the device.
+// error fails the device, unless it is that there is no room for one more log.
 func (d *Device) Create(disk, first uint64) (*Log, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
@@ -97,7 +98,9 @@ func (d *Device) Create(disk, first uint64) (*Log, error) {
 		return l, nil
 	})
 	if err != nil {
-		d.Fail(err)
+		if !errors.Is(err, syscall.ENOSPC) || d.logs.Load() == 0 {
+			d.Fail(err)
+		}
 		return nil, err
 	}
 	d.logs.Add(1)

@@ -18,7 +18,7 @@ var walMutations = []aimed{
 	}, named("./segment", "TestReplayLeavesLaterWritesAlone")},
 	{mutation{
 		"wal-end-forgotten", "a second recovery takes the frames of the first for those that the crash has cost",
-		"segment/walreplay.go", " || s.super.wal.from != 0 {", " {",
+		"segment/walreplay.go", "cmp.Or(next.from, r.lastFrame(headSmall)+1)", "cmp.Or(r.lastFrame(headSmall)+1)",
 	}, walCrashes},
 	{mutation{
 		"wal-commit", "the commit of an import goes to the log",
@@ -28,6 +28,14 @@ var walMutations = []aimed{
 		"wal-detached-early", "the hard disk gives the log up before it has its entries",
 		"segment/walwrite.go", "cmp.Or(s.frames.settle(), s.failed)", "cmp.Or(s.failed)",
 	}, named("./segment", "TestDetachWaitsForTheHardDisk")},
+	{mutation{
+		"wal-over-gap", "the log is replayed to an earlier copy of the hard disk",
+		"segment/walreplay.go", "if seq > r.lastFrame(head) {", "if seq > r.lastFrame(head)+100 {",
+	}, named("./segment", "TestWALIsNotReplayedOverAGap")},
+	{mutation{
+		"wal-cleaner-starves", "the cleaner waits for a pause of a writer that has none",
+		"segment/move.go", "defer s.holdStill(id)()", "s.holdStill(id)()",
+	}, named("./segment", "TestCleanerHoldsABusyWriter")},
 	{mutation{
 		"wal-outdated", "an earlier copy of the log passes for the current one",
 		"internal/wal/read.go", "later == nil && r.number < w.Durable:", "false:",

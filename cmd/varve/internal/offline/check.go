@@ -27,6 +27,9 @@ func CheckStore(out io.Writer, dir string, asJSON bool) error {
 	} else {
 		fmt.Fprintf(out, "%s: disk %s of chunkserver %s, cluster %q\n", output.Printable(rep.Dir), rep.Disk, rep.Server, rep.Cluster)
 		fmt.Fprintf(out, "%d chunks, %s of %s used, %d segments, checked in %.1f s\n", rep.Chunks, units.Bytes(rep.Live), units.Bytes(rep.Capacity), rep.Segments, rep.Took)
+		if rep.NeedsWAL {
+			fmt.Fprintln(out, "not stopped cleanly: its last writes may be on the SSD only; start the chunkserver with that SSD before you move the disk")
+		}
 		for _, id := range rep.Damaged {
 			fmt.Fprintf(out, "damaged: chunk %s\n", id)
 		}
