@@ -218,7 +218,7 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 		Server: s.shelf.server, Addr: s.primaryAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
 		Labels: at.labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(), Host: s.cfg.Host,
 		Name: s.cfg.Name, Rack: at.rack, EncryptData: s.cfg.Encrypt != link.EncryptNone, Mark: s.mark.get(),
-		Addrs: s.addresses(),
+		Addrs: s.addresses(), Logs: s.cfg.SSD != "",
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -45,6 +45,10 @@ type disk struct {
 	origins    atomic.Int64       // about so many of its chunks are origins
 	audits     chan chan struct{} // see awaitAudit
 
+	// Of a stand-in: see discardSuspects.
+	held   atomic.Pointer[disk]
+	onHold func() // may be nil
+
 	owner  owner
 	checks checks.Set
 

@@ -71,6 +71,10 @@ func (s *Server) takeIn(place, d *disk, err error, asked bool) error {
 		err = s.prepare(d)
 	}
 	if err == nil {
+		defer place.held.Store(nil)
+		err = s.discardSuspects(place, d)
+	}
+	if err == nil {
 		if old := s.shelf.known.get().Disks[d.path]; old != 0 && old != d.id { // else a start after a crash would refuse it
 			s.shelf.remember(d)
 		}

@@ -42,7 +42,7 @@ func (d orderDisk) ReadOnly() bool { return d.readOnly }
 // keepers lists the disks that serve and keep what they are told; those that are only read, if there is no other. A
 // chunkserver with only such disks changes nothing for any master.
 func (s *shelf) keepers() []*disk {
-	all := s.alive()
+	all := append(s.alive(), s.held()...)
 	if list := slices.DeleteFunc(slices.Clone(all), func(d *disk) bool { return d.readOnly }); len(list) > 0 {
 		return list
 	}

@@ -154,7 +154,7 @@ func (s *Server) Ready() error {
 	if s.closing.Load() {
 		return errors.New("the server is stopping")
 	}
-	if len(s.shelf.alive()) == 0 {
+	if len(s.shelf.keepers()) == 0 {
 		return errors.New("all disks have failed")
 	}
 	for _, a := range s.agents {

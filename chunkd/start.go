@@ -180,7 +180,10 @@ func (s *Server) openDisks(dirs dirList) (err error) {
 	s.shelf.awaited.Store(int32(len(found)))
 	results := make(chan error, len(found))
 	for i, e := range found {
-		s.intake.begin(s.shelf, func() { results <- s.openAtStart(places[i], e) })
+		var once sync.Once
+		result := func(err error) { once.Do(func() { results <- err }) }
+		places[i].onHold = func() { result(nil) } // the server must register before it can serve
+		s.intake.begin(s.shelf, func() { result(s.openAtStart(places[i], e)) })
 	}
 	return s.awaitDisks(results, len(found))
 }

@@ -30,6 +30,7 @@ type writing struct {
 
 	encrypt link.Encryption // of the next hop: what has come encrypted goes on so
 
+	part     bool // it may be for a part of a stripe
 	mayDefer bool // to the backlog, rather than wait for the disk on the read goroutine
 
 	answers atomic.Int32 // of store and next server, still missing
@@ -155,6 +156,7 @@ func (w *writing) decode() error {
 	if err := replica.CheckWrite(m, len(w.r.Data)); err != nil {
 		return err
 	}
+	w.part = m.Part || m.Version == wire.PartVersion && !w.r.Conn().Has(wire.Release6)
 	p := &w.pass
 	err := w.s.tokens.open(p, w.r.Conn(), m.Token, m.Chunk)
 	if err == nil && p.bound {
@@ -209,7 +211,7 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	w.disk = d
 	o := segment.Write{
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums, More: more,
-		Open:    true,
+		Open: true, Direct: w.part,
 		Reclaim: m.Reclaim, Background: m.Background,
 	}
 	if m.Note != nil {

@@ -60,7 +60,7 @@ func (fl *frameLog) frameOf(r *record) *frame {
 }
 
 // SetVersion gives a chunk another version, durably, and starts counting its writes
-// anew. At version 0 it is not Info.Open. Errors: status.NoChunk.
+// anew. It is Info.Open then. At version 0 it is not, and keeps its count. Errors: status.NoChunk.
 func (s *Store) SetVersion(id chunk.ID, v chunk.Version) error {
 	s.mu.Lock()
 	f, err := s.frames.logState(id, func(r *record, e *entry) error {
@@ -70,9 +70,11 @@ func (s *Store) SetVersion(id chunk.ID, v chunk.Version) error {
 		e.version, e.writes, e.hide, e.base = v, r.writes&writeFlags, r.hide, r.base
 		switch v {
 		case 0:
-			e.writes &^= flagOpen
+			e.writes = r.writes &^ flagOpen // the count tells the best of several outdated copies
 		case r.version:
 			e.writes = r.writes
+		default:
+			e.writes |= flagOpen // a lease may go on at v
 		}
 		return nil
 	})

@@ -43,6 +43,8 @@ type Write struct {
 	Background bool
 	// Session is as in Read.
 	Session uint64
+	// Part says that the chunk is a part of a stripe. With the feature Release6.
+	Part bool
 }
 
 func (*Write) Kind() Kind { return KindWrite }
@@ -72,6 +74,9 @@ func (m *Write) Fields(c *codec.Codec) {
 	}
 	if has(c, Release5) {
 		c.U64(&m.Session)
+	}
+	if has(c, Release6) {
+		c.Bool(&m.Part)
 	}
 }
 

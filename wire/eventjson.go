@@ -14,6 +14,7 @@ const (
 	EventServerLost      EventKind = "server-lost"
 	EventServerBack      EventKind = "server-back"
 	EventServerForgotten EventKind = "server-forgotten"
+	EventServerSSDLost   EventKind = "server-ssd-lost" // it has started after a crash without the log on its SSD
 
 	EventDiskFailed    EventKind = "disk-failed"
 	EventDiskMissing   EventKind = "disk-missing"
@@ -80,7 +81,7 @@ const (
 // EventKinds lists the kinds of this version, those of a topic together.
 func EventKinds() []EventKind {
 	return []EventKind{
-		EventServerLost, EventServerBack, EventServerForgotten,
+		EventServerLost, EventServerBack, EventServerForgotten, EventServerSSDLost,
 		EventDiskFailed, EventDiskMissing, EventDiskBack, EventDiskForgotten, EventDiskSetBack,
 		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
 		EventUnknownRemoved, EventCheckFailed, EventCheckPassed,

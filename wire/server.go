@@ -110,6 +110,8 @@ type Register struct {
 	Mark chunk.Mark // the latest that a leader has given it
 
 	Addrs []string // as in Beat
+
+	Logs bool // it acknowledges writes that only its SSD has. With the feature Release6.
 }
 
 func (*Register) Kind() Kind { return KindRegister }
@@ -137,6 +139,9 @@ func (m *Register) Fields(c *codec.Codec) {
 		markFields(c, &m.Mark)
 	}
 	addressFields(c, &m.Addrs)
+	if has(c, Release6) {
+		c.Bool(&m.Logs)
+	}
 }
 
 // RegisterReply: a server whose disks belong to another cluster is refused with an error.

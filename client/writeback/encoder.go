@@ -120,7 +120,7 @@ func (enc *Encoder) addData(b *Batch, part int, at uint32, shard []byte) {
 func (enc *Encoder) add(b *Batch, part int, at uint32, data []byte) []uint32 {
 	p := &enc.Parts[part]
 	m := wire.Write{
-		Chunk: p.Chunk, Min: wire.PartVersion, Version: wire.PartVersion, Token: p.Token,
+		Chunk: p.Chunk, Min: wire.PartVersion, Version: wire.PartVersion, Token: p.Token, Part: true,
 		Off: at, Len: uint32(len(data)),
 		Sums: chunk.AppendSums(make([]uint32, 0, chunk.Pieces(at, uint32(len(data)))), at, data),
 	}

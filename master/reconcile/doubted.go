@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 )
 
 // Outdated compares the copies of a chunk whose lease has ended in order, of which some are doubted: see wire.Audit. It
@@ -33,4 +34,30 @@ func Outdated(c *state.ChunkInfo, answers []digest) (outdated, behind []chunk.Se
 		}
 	}
 	return outdated, behind
+}
+
+// lostWrites counts the copies of a leased chunk that have version 0, because their disks have lost writes. It returns 0
+// if another copy shows what was acknowledged under the lease: one that has its version, or a member of the set that has
+// nothing of it. If the set is not known, a copy from before the lease counts as a member, since the leader makes the
+// others stale before the first write. But not if the outdated ones alone may have been a whole set.
+func lostWrites[R any](f *Facts, answers []Answer[R], version func(*R) chunk.Version) (outdated int) {
+	older := 0
+	for i := range answers {
+		a := &answers[i]
+		switch v, member := version(&a.Reply), slices.Contains(f.Set, a.Server); {
+		case a.Err != nil && status.CodeOf(a.Err) != status.NoChunk:
+		case a.Err == nil && v == 0:
+			if member || len(f.Set) == 0 {
+				outdated++
+			}
+		case member || v >= f.Chunk.Version:
+			return 0
+		case v >= f.Chunk.Min:
+			older++
+		}
+	}
+	if goal := int(f.Chunk.Goal); len(f.Set) == 0 && older > 0 && (outdated < goal || older >= goal) {
+		return 0
+	}
+	return outdated
 }

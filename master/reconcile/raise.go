@@ -26,6 +26,7 @@ type Raise struct {
 	Refill  bool           // the writer sends all bytes of the chunk again: see wire.LeaseFail.Refill
 	Unused  bool           // no copy has a write of this lease that the writer could not send again
 	Durable bool           // see wire.LeaseFail.Durable
+	spare   []chunk.Server // of the set, and not asked since they have failed the writer
 	known   bool           // the set was known
 	older   bool           // else: copies from before the lease will do
 	ahead   int            // how often copies were taken for being above Next
@@ -46,14 +47,16 @@ func NewRaise(c *state.ChunkInfo, set, likely, failed []chunk.Server, epoch uint
 	if r.Ask = without(set, failed); len(r.Ask) == 0 {
 		r.Ask = set // all have failed the mount: perhaps they answer the master
 	}
+	r.spare = without(set, r.Ask)
 	return r
 }
 
 // Behind sorts the answers to an order for the versions from Leased on. Copies that the writer has not reached under this
 // lease need an order of their own, for those from Low to just below Leased: their notes must not go along, see wire.SetVersion.
+// With Durable it has reached all, so one that is behind has lost writes.
 func (r *Raise) Behind(answers []Answer[wire.Empty]) (behind []chunk.Server, final []Answer[wire.Empty]) {
 	for _, a := range answers {
-		if r.Low < r.Leased && status.CodeOf(a.Err) == status.StaleVersion {
+		if r.Low < r.Leased && !r.Durable && status.CodeOf(a.Err) == status.StaleVersion {
 			behind = append(behind, a.Server)
 		} else {
 			final = append(final, a)
@@ -96,11 +99,12 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		r.Ask = without(r.Ask, unsure)
 		r.Next++
 		return Again, nil, nil
-	case len(good) == 0 && len(others) > 0 && r.Refills(c) && c.Min > 1 && !r.purged:
-		// A server that has joined the set may have a copy from an earlier one, of which no master has heard.
+	case len(good) == 0 && len(others) > 0 && r.Refills(c) && !r.purged:
+		// A server that has joined the set may have a copy from an earlier one, of which no master has heard. Or its copy
+		// has version 0.
 		r.purged = true
 		return Purge, others, nil
-	case len(others) > 0 && r.ahead < mostAhead && (len(good) > 0 || r.Low == c.Min):
+	case len(others) > 0 && r.ahead < mostAhead && (len(good) > 0 || r.Low == c.Min || r.Durable && !missing):
 		r.ahead++
 		r.Next++
 		return Again, nil, nil
@@ -113,7 +117,7 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 	case !r.known && len(good) == 0 && !r.older && missing && !(r.Unused && (c.Fresh || len(others) > 0)):
 		// Older copies must not be raised: those with the last writes would not differ from them when they come back.
 		return 0, nil, status.Errorf(status.NoServers, "chunk %v: the copies with the last writes may be on a server that is away", r.Chunk)
-	case len(good) == 0 && r.Low > c.Min:
+	case len(good) == 0 && r.Low > c.Min && !r.Durable:
 		r.Low, r.older = c.Min, true // nobody has a write of this lease
 		return Again, nil, nil
 	case len(good) > 0 && r.Refills(c):
@@ -122,6 +126,10 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		return Raised, good, nil
 	case c.Fresh && !r.Durable && (len(empty) > 0 || !r.known):
 		return Anew, empty, nil
+	case len(others) > 0 && len(r.spare) > 0: // they may only be restarting, while those that answer have lost writes
+		r.Ask, r.spare = r.spare, nil
+		r.Next++
+		return Again, nil, nil
 	}
 	return 0, nil, status.Errorf(status.IO, "chunk %v: no copy is left", r.Chunk)
 }

@@ -31,6 +31,7 @@ type Chunk struct {
 	Leased  bool          // else all copies are newer than the changelog says, and are adopted
 	Fresh   bool          // nothing in it was ever committed
 	Written bool          // its copies may have had durable bytes, whatever those say that answer
+	Lost    bool          // see lostWrites
 	Behind  bool          // it lies behind the end of its file: nothing in it was acknowledged by fsync
 	Away    bool          // a chunkserver that was not asked may have a copy that the writer wrote to
 	Late    bool          // better copies were waited for long enough
@@ -69,8 +70,9 @@ func Choose(c Chunk, answers []digest) Step {
 	}
 	best := bestOf(answers, least)
 	missing := c.Away || slices.ContainsFunc(answers, func(a digest) bool { return silent(a.Err) })
-	setBack := func(a digest) bool { return a.Err == nil && a.Reply.Version == 0 } // see wire.AuditReply.Outdated
-	c.Written = c.Written || slices.ContainsFunc(answers, setBack)
+	if c.Lost && c.Leased { // a copy from before the lease would show old bytes
+		best, c.Written = nil, true
+	}
 	switch {
 	case best == nil && c.Fresh && (!missing && !c.Written || c.Behind):
 		return Step{Action: EndLease}
@@ -129,7 +131,14 @@ func compare(a, b *digest) int {
 		}
 		return 1
 	}
-	return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Writes, y.Writes), cmp.Compare(x.Length, y.Length), cmp.Compare(b.Server, a.Server))
+	order := cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Writes, y.Writes), cmp.Compare(x.Length, y.Length))
+	switch {
+	case order != 0 || x.Doubted == y.Doubted:
+		return cmp.Or(order, cmp.Compare(b.Server, a.Server))
+	case x.Doubted: // it may lack writes from before its count began
+		return -1
+	}
+	return 1
 }
 
 // same tells whether a copy has the same bytes as the best. If that is damaged, each of its version is needed.

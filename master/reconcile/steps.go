@@ -107,6 +107,9 @@ func (r *Lost) Noted(f *Facts) Step {
 		return Step{}
 	}
 	note := r.newestNote(f)
+	if r.lostNotes(f) { // a chunk behind the end of its file would go with the lease, and nobody would know of the loss
+		note.Size = max(note.Size, uint64(f.Chunk.Index)*chunk.Size+1)
+	}
 	switch {
 	case r.cut:
 		r.cut = false
@@ -120,7 +123,7 @@ func (r *Lost) Noted(f *Facts) Step {
 // Peeked is the note of a lease that goes on, by the answers of f.Up, and whether these are enough to tell.
 func Peeked(f *Facts, notes []Answer[wire.NoteReply]) (note wire.Note, enough bool) {
 	r := Lost{Notes: notes, asked: f.Up, since: f.Now}
-	return r.newestNote(f), r.enoughNotes(f)
+	return r.newestNote(f), r.enoughNotes(f) && !r.lostNotes(f)
 }
 
 // newestNote merges the Notes that belong to the lease.
@@ -135,7 +138,7 @@ func (r *Lost) newestNote(f *Facts) (note wire.Note) {
 
 // enoughNotes tells whether no fsync can have been answered of which the notes say nothing.
 func (r *Lost) enoughNotes(f *Facts) bool {
-	silent, usable := 0, false
+	silent, outdated, usable := 0, 0, false
 	for i := range r.Notes {
 		a := &r.Notes[i]
 		code := status.CodeOf(a.Err)
@@ -145,6 +148,8 @@ func (r *Lost) enoughNotes(f *Facts) bool {
 			return true
 		case code != status.OK && code != status.NoChunk && !old:
 			silent++
+		case code == status.OK && a.Reply.Version == 0:
+			outdated++
 		case slices.Contains(f.Set, a.Server):
 			return true // one of those that an fsync waits for has nothing of this lease
 		}
@@ -155,7 +160,13 @@ func (r *Lost) enoughNotes(f *Facts) bool {
 	} else {
 		silent += max(r.away, f.Away) // one that has told its copies since was not asked
 	}
-	return silent == 0 || len(f.Set) == 0 && silent < leastNoted(&f.Chunk) || usable && r.late(f)
+	return silent == 0 || len(f.Set) == 0 && silent+outdated < leastNoted(&f.Chunk) || usable && r.late(f)
+}
+
+// lostNotes tells whether all copies with the newest note may have lost it.
+func (r *Lost) lostNotes(f *Facts) bool {
+	outdated := lostWrites(f, r.Notes, func(n *wire.NoteReply) chunk.Version { return n.Version })
+	return outdated > 0 && (len(f.Set) > 0 || outdated >= leastNoted(&f.Chunk))
 }
 
 // leastNoted is how many copies have the newest note of a lease at least. Once some were dropped under
@@ -202,6 +213,7 @@ func (r *Lost) Compared(f *Facts) Step {
 		Behind: uint64(f.Chunk.Index)*chunk.Size >= f.Size, Away: r.copiesAway(f), Late: r.late(f),
 		Tried: max(r.tried, f.Tried), Skip: skipped(len(f.Set) > 0, f.Epoch), Coded: f.Chunk.Coded,
 		Written: r.Written || f.SetLost,
+		Lost:    lostWrites(f, r.Digests, func(d *wire.DigestReply) chunk.Version { return d.Version }) > 0,
 	}, r.Digests)
 	switch step.Action {
 	case Rest:

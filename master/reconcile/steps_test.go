@@ -242,3 +242,78 @@ func TestOneNoteOfANamedClassCounts(t *testing.T) {
 		t.Errorf("%d copies have the note under a goal, and %d under a class", ofGoal, leastNoted(&c))
 	}
 }
+
+// TestOutdatedCopies: one at version 0 does not testify that nothing was synced.
+func TestOutdatedCopies(t *testing.T) {
+	const absent, away = ^chunk.Version(0), ^chunk.Version(1)
+	for name, c := range map[string]struct {
+		versions [2]chunk.Version // of the lease: 5
+		unknown  bool             // the set
+		want     Action
+	}{
+		"the other was written":           {versions: [2]chunk.Version{0, 5}, want: Equalize},
+		"the other was not reached":       {versions: [2]chunk.Version{0, 4}, want: Equalize},
+		"and the set is not known":        {versions: [2]chunk.Version{0, 4}, unknown: true, want: Equalize},
+		"the other has never had a copy":  {versions: [2]chunk.Version{0, absent}, want: EndLease},
+		"the other is away":               {versions: [2]chunk.Version{0, away}, want: Rest},
+		"the other is away, after a vote": {versions: [2]chunk.Version{0, away}, unknown: true, want: Rest},
+		"both are outdated":               {want: Abandon},
+		"both are outdated, after a vote": {unknown: true, want: Abandon},
+	} {
+		f, r := leased(1, 1), New().Add(1, 7, 0) // behind the end of the file
+		if f.Chunk.Fresh = c.versions[1] != 4; c.unknown {
+			f.Set = nil
+		}
+		for i, v := range c.versions {
+			var err error
+			if v == absent {
+				v, err = 0, status.NoChunk
+			} else if v == away {
+				v, err = 0, status.Timeout
+			}
+			r.Notes = append(r.Notes, Answer[wire.NoteReply]{f.Up[i], err, wire.NoteReply{Version: v}})
+			r.Digests = append(r.Digests, digest{f.Up[i], err, wire.DigestReply{Version: v}})
+		}
+		r.Heard(f)
+		step := r.Noted(f)
+		if step.Action == LogNote {
+			f.Size = step.Note.Size
+			step = r.NoteLogged(f)
+		}
+		if step.Action == Compare {
+			step = r.Compared(f)
+		}
+		if grown := f.Size > chunk.Size; step.Action != c.want || grown != (c.want == Abandon) {
+			t.Errorf("%s: %+v, with a size of %d", name, step, f.Size)
+		}
+	}
+}
+
+// TestRaiseOfDurableWrites: a copy that is behind has lost them, and does not get the new version.
+func TestRaiseOfDurableWrites(t *testing.T) {
+	f := leased(1, 0)
+	for _, set := range [][]chunk.Server{f.Set, nil} {
+		r := NewRaise(&f.Chunk, set, f.Up, nil, 1)
+		r.Durable = true
+		answers := []Answer[wire.Empty]{{Server: 1, Err: status.StaleVersion}}
+		for outcome, err := Again, error(nil); outcome == Again && err == nil; outcome, _, err = r.Judge(&f.Chunk, false, answers) {
+			if behind, _ := r.Behind(answers); len(behind) > 0 {
+				t.Fatalf("set %v: the copies on %v are raised", set, behind)
+			}
+		}
+	}
+}
+
+// TestRaiseOfAFailedCopy: it is waited for if the other one is outdated.
+func TestRaiseOfAFailedCopy(t *testing.T) {
+	f := leased(1, 0)
+	r := NewRaise(&f.Chunk, f.Set, nil, []chunk.Server{2}, 1)
+	answers := map[chunk.Server]error{1: status.StaleVersion, 2: status.Closed}
+	var err error
+	for outcome := Again; outcome == Again && err == nil; {
+		outcome, _, err = r.Judge(&f.Chunk, true, []Answer[wire.Empty]{{Server: r.Ask[0], Err: answers[r.Ask[0]]}})
+	}
+	if status.CodeOf(err) != status.NoServers {
+		t.Errorf("the writer is told: %v", err)
+	}
+}

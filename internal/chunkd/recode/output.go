@@ -133,7 +133,7 @@ func (w *writer) write(off uint32, b blocks) error {
 // has lost it meanwhile.
 func (w *writer) send(m *wire.Write, data []byte) error {
 	m.Chunk, m.Min, m.Version, m.Epoch = w.part.Chunk, wire.PartVersion, wire.PartVersion, w.order.Epoch
-	m.Reclaim = w.order.Reclaim
+	m.Reclaim, m.Part = w.order.Reclaim, true
 	if !w.created {
 		m.Create, m.Disks, m.Strict, w.created = true, w.part.Disks, w.part.Strict, true
 	}

@@ -60,6 +60,12 @@ func CheckTrusted(id chunk.ID, info Info) error {
 // connection to a leader, and again until it reports that all is settled.
 func (a *Auditor) Check(h AuditHost) (settled bool, err error) {
 	doubted, stamp := a.Ledger.Doubted(), a.Ledger.Stamp()
+	if i := slices.IndexFunc(doubted, IsNote); i >= 0 { // they were raised with their replicas, and come last
+		for _, id := range doubted[i:] {
+			a.Ledger.Trust(id)
+		}
+		doubted = doubted[:i]
+	}
 	var reply wire.AuditReply
 	for rest := doubted; ; {
 		m := &wire.Audit{Disk: a.Disk.ID(), Stamp: stamp, Doubted: rest[:min(len(rest), auditBatch)]}
@@ -78,21 +84,21 @@ func (a *Auditor) Check(h AuditHost) (settled bool, err error) {
 		}
 	}
 	behind := reply.Stamp > stamp
-	if behind && a.confirmed && !a.readOnly() { // the process was set back with its disk
+	if behind && a.confirmed && !isReadOnly(a.Disk) { // the process was set back with its disk
 		a.confirmed = false
 		a.Ledger.DoubtAll()
 	}
 	settled = len(a.Ledger.Doubted()) == 0
-	if (behind || stamp == 0) && settled && !a.readOnly() {
+	if (behind || stamp == 0) && settled && !isReadOnly(a.Disk) {
 		err = a.Ledger.SetStamp(max(reply.Stamp, 1))
 	}
 	a.confirmed = err == nil && (!behind || settled)
 	return settled && err == nil, err
 }
 
-func (a *Auditor) readOnly() bool {
-	d, ok := a.Disk.(ReadOnlyDisk)
-	return ok && d.ReadOnly()
+func isReadOnly(d Disk) bool {
+	r, ok := d.(ReadOnlyDisk)
+	return ok && r.ReadOnly()
 }
 
 func (a *Auditor) obey(h AuditHost, verdicts *wire.AuditReply) error {
@@ -118,7 +124,7 @@ func (a *Auditor) outdate(h AuditHost, id chunk.ID) error {
 		return nil
 	}
 	defer h.Changed(Created, id)
-	if a.readOnly() {
+	if isReadOnly(a.Disk) {
 		defer h.Changed(Deleted, id)
 		return a.Disk.Delete([]chunk.ID{id})
 	}
@@ -144,7 +150,7 @@ func (a *Auditor) raiseStamp(h AuditHost) error {
 // were open.
 func (a *Auditor) Finalize(h AuditHost) (open bool, err error) {
 	list := a.Ledger.Open()
-	if len(list) == 0 || !a.confirmed || a.readOnly() {
+	if len(list) == 0 || !a.confirmed || isReadOnly(a.Disk) {
 		return false, nil
 	}
 	if err := a.raiseStamp(h); err != nil {

@@ -33,7 +33,7 @@ type Audits struct {
 
 	stamps   map[uint64]uint32 // by disk: those that this leader was shown
 	unlogged []state.DiskStamp
-	named    map[uint64]time.Time // when a disk was last reported as set back
+	named    map[uint64]time.Time // when a disk was last reported as set back, or a chunkserver for its log
 	doubts   map[chunk.ID]*doubt
 	queue    []chunk.ID // wait for a comparison
 	swept    time.Time
@@ -74,6 +74,9 @@ func (a *Audits) Audit(c Conn, m *wire.Audit) (*wire.AuditReply, error) {
 	s, err := a.servers.sender(c)
 	if err != nil {
 		return nil, err
+	}
+	if m.LogLost {
+		return a.suspects(s, m), nil
 	}
 	reply := &wire.AuditReply{Stamp: max(a.stamps[m.Disk], state.StampOf(a.host.State(), m.Disk))}
 	behind := m.Stamp != 0 && m.Stamp < reply.Stamp
@@ -258,17 +261,53 @@ func (a *Audits) judge(c *state.ChunkInfo, doubted []*doubtedCopy, answers diges
 
 // name reports a disk as set back, once for all that is found of it at a time.
 func (a *Audits) name(s *server, disk uint64, why string) {
-	now := a.host.Now()
-	if last, ok := a.named[disk]; ok && now.Sub(last) < time.Minute {
+	if !a.isNews(disk) {
 		return
 	}
-	a.named[disk] = now
 	e := wire.Event{Kind: wire.EventDiskSetBack, Subject: s.addr, ID: DiskID(disk), Text: why}
 	if i := slices.IndexFunc(s.beat.Disks, func(d wire.Disk) bool { return d.ID == disk }); i >= 0 {
 		e.Subject += ":" + s.beat.Disks[i].Path
 	}
 	a.log.Error("a disk has started from an earlier copy of itself", "disk", e.Subject, "server", s.id, "why", why)
 	a.host.Record(e)
+}
+
+// isNews reports whether a disk or chunkserver was not named in the last minute, and notes that it is now.
+func (a *Audits) isNews(id uint64) bool {
+	now := a.host.Now()
+	if last, ok := a.named[id]; ok && now.Sub(last) < time.Minute {
+		return false
+	}
+	a.named[id] = now
+	return true
+}
+
+// suspects answers for a disk that has lost its log. Its stamp proves nothing, and no comparison is needed: a copy that has
+// lost writes is open, or has a stale version, or its lease has not ended yet. Parts are not written through the log.
+func (a *Audits) suspects(s *server, m *wire.Audit) *wire.AuditReply {
+	if a.isNews(uint64(s.id)) {
+		a.log.Error("a chunkserver has started without the log on its SSD", "server", s.id, "addr", s.addr)
+		a.host.Record(wire.Event{Kind: wire.EventServerSSDLost, Subject: s.addr, ID: s.id.String()})
+	}
+	reply := &wire.AuditReply{}
+	for _, id := range m.Doubted {
+		if c, _ := a.host.State().Chunk(id); !c.Part && !c.Reserved {
+			reply.Suspects = append(reply.Suspects, wire.Suspect{Chunk: id, Min: max(c.Min, 1), Version: c.Version})
+		}
+	}
+	if len(m.Doubted) > 0 {
+		return reply
+	}
+	reply.Next = a.host.State().LeasesFrom(m.From, ScanStep, func(c state.ChunkInfo) {
+		k := wire.Suspect{Chunk: c.ID, Min: c.Min, Version: c.Version}
+		if leaseSet(a.replicas.plan.LeaseSet(c.ID)).mayHave(s.id) {
+			k.Min = 0
+		}
+		if !c.Part && !c.Reserved {
+			reply.Suspects = append(reply.Suspects, k)
+		}
+	})
+	return reply
 }
 
 // retry is decide for a chunk that may have undecided copies. The end of a lease calls it, so that they are compared

@@ -252,3 +252,51 @@ func TestManyDoubts(t *testing.T) {
 		}
 	}
 }
+
+// TestSuspectsOfALostLog: open copies and open leases, but no part. Only a member of a set makes an empty copy.
+func TestSuspectsOfALostLog(t *testing.T) {
+	c := codingCluster(t, 7, "", "ec(4,2)").healing()
+	part := c.first(c.coded()).Stripe.Parts[0]
+	_, stored := c.store()
+	_, leased := c.create()
+	for _, s := range c.servers {
+		ask := func(m wire.Audit, want wire.Suspect) {
+			t.Helper()
+			m.LogLost = true
+			reply, err := c.Audits.Audit(s.conn, &m)
+			if c.must(err); !slices.Equal(reply.Suspects, []wire.Suspect{want}) || reply.Next != 0 {
+				t.Errorf("%+v is answered with %+v, want %+v", m, reply, want)
+			}
+		}
+		ask(wire.Audit{Doubted: []chunk.ID{stored.Chunk, part.Chunk}}, wire.Suspect{Chunk: stored.Chunk, Min: 1, Version: 1})
+		want := wire.Suspect{Chunk: leased.Chunk, Min: 1, Version: 1}
+		if slices.Contains(serversOf(leased), s.reg.Server) {
+			want.Min = 0
+		}
+		ask(wire.Audit{}, want)
+	}
+	events := slices.DeleteFunc(c.host.Events, func(e wire.Event) bool { return e.Kind != wire.EventServerSSDLost })
+	if len(events) != len(c.servers) {
+		t.Errorf("events: %+v", events)
+	}
+}
+
+// TestRepairOfOutdatedCopies: filerepair takes one that had the present version, and else one that still has its own.
+func TestRepairOfOutdatedCopies(t *testing.T) {
+	for writes, want := range []chunk.Server{2, 1} {
+		c := newCluster(t, 2).healing()
+		ino, loc := c.store()
+		loc = c.lease(Mount{}, ino)
+		c.write(loc)
+		c.finish(ino, loc)
+		for i, s := range c.servers {
+			s.die()
+			s.copies[loc.Chunk].version, s.copies[loc.Chunk].writes = chunk.Version(i), uint64(max(writes, i))
+			s.join()
+		}
+		c.pass(time.Second)
+		_, err := c.salvage(ino)
+		c.must(err)
+		c.wantValid(loc.Chunk, want)
+	}
+}

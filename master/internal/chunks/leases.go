@@ -1,10 +1,13 @@
 package chunks
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -211,6 +214,10 @@ func (l *Leases) Granted(
 		case !k.Fresh:
 			set = plan.Lease(k.ID)
 		}
+		if l.leavesOut(&k, set) {
+			l.versions.raise(&wire.LeaseFail{Chunk: k.ID}, func(error) {}) // if it fails, the next request tries again
+			return true
+		}
 		if k.Coded && (parts >= maxLocatedParts || !mount.Features.Has(wire.Stripes)) {
 			return true
 		}
@@ -222,6 +229,19 @@ func (l *Leases) Granted(
 		return true
 	})
 	return locs
+}
+
+// leavesOut reports whether a copy outside the set of a lease must become stale before the first write. If the members
+// lose their logs, the next leader would take it for one of them, and so for proof that nothing was written.
+func (l *Leases) leavesOut(k *state.ChunkSlot, set []chunk.Server) bool {
+	withoutLog := func(id chunk.Server) bool { s := l.servers.byID[id]; return s == nil || !s.reg.Logs }
+	if k.Min == k.Version || len(set) == 0 || slices.ContainsFunc(set, withoutLog) {
+		return false
+	}
+	c, _ := l.host.State().Chunk(k.ID)
+	outside := func(o placement.CopyInfo) bool { return o.State != placement.Stale && !slices.Contains(set, o.Server) }
+	return len(set) < int(c.Goal) && (l.servers.Missing() || l.disks.Away() > 0) ||
+		slices.ContainsFunc(l.replicas.plan.Copies(k.ID), outside)
 }
 
 // location describes a leased chunk of a file to its writer.

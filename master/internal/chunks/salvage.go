@@ -221,7 +221,9 @@ func (j *salvageJob) choose(k *state.ChunkSlot, answers digests) {
 		j.fail(err)
 		return
 	}
-	answers = slices.DeleteFunc(answers, func(a reconcile.Answer[wire.DigestReply]) bool { return a.Err != nil })
+	answers = slices.DeleteFunc(answers, func(a reconcile.Answer[wire.DigestReply]) bool {
+		return a.Err != nil || a.Reply.Version == 0 && a.Reply.Length == 0 // see wire.Suspect.Min
+	})
 	if len(answers) == 0 && k.Coded {
 		j.dropOverlay(k)
 		return
@@ -232,7 +234,7 @@ func (j *salvageJob) choose(k *state.ChunkSlot, answers digests) {
 	}
 	best := slices.MaxFunc(answers, func(a, b reconcile.Answer[wire.DigestReply]) int {
 		x, y := &a.Reply, &b.Reply
-		return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Writes, y.Writes), cmp.Compare(x.Length, y.Length))
+		return cmp.Or(cmp.Compare(lastVersion(x, k), lastVersion(y, k)), cmp.Compare(x.Writes, y.Writes), cmp.Compare(x.Length, y.Length))
 	}).Reply
 	var servers []chunk.Server
 	for _, a := range answers {
@@ -242,6 +244,14 @@ func (j *salvageJob) choose(k *state.ChunkSlot, answers digests) {
 		}
 	}
 	j.adopt(k, best.Version, servers)
+}
+
+// lastVersion is that of a copy before its disk lost writes. One at version 0 still counts its writes if it was current.
+func lastVersion(d *wire.DigestReply, k *state.ChunkSlot) chunk.Version {
+	if d.Version == 0 && d.Writes > 0 {
+		return k.Version
+	}
+	return d.Version
 }
 
 // adopt makes old copies the valid ones.

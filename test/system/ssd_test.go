@@ -1,0 +1,90 @@
+package system
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/wire"
+)
+
+// TestSSDLostInACrash: of two copies only those that were being written are made again. A file with one is named.
+func TestSSDLostInACrash(t *testing.T) {
+	c := newCluster(t, "--servers", "2", "--goal", "2", "--limit", "256MiB")
+	c.UseSSDs()
+	c.up()
+	c.sh(`mkdir $M/one; for i in 1 2 3 4; do seq 20000 > $M/old$i; done`)
+	c.varve("setgoal", "1", c.mnt+"/one")
+	c.sh(`for i in 1 2 3 4; do seq 20000 > $M/one/old$i; done`)
+	c.down() // the chunkservers learn that these leases have ended
+	c.up()
+
+	synced := bytes.Repeat([]byte("new\n"), 1024)
+	var files []*os.File
+	for _, name := range []string{"log", "one/log"} {
+		f, err := os.Create(filepath.Join(c.mnt, name))
+		c.must(err)
+		defer f.Close()
+		_, err = f.Write(synced)
+		c.must(err)
+		c.must(f.Sync())
+		files = append(files, f)
+	}
+	var victim wire.ServerStatus
+	for _, s := range c.status().Servers {
+		if strings.Contains(c.varve("fileinfo", files[1].Name()), s.Addr) {
+			victim = s
+		}
+	}
+	name := filepath.Base(victim.Disks[0].Path)
+	c.stop(name)
+	c.must(os.Rename(c.SSD(name), c.SSD("lost")))
+	c.must(os.Mkdir(c.SSD(name), 0o700))
+	c.kill(name)
+	for _, f := range files {
+		c.must(f.Close())
+	}
+
+	c.must(c.AwaitStatus(nil, time.Minute, "all but one file are whole", func(s *wire.Status) bool {
+		return strings.Contains(strings.Join(s.Problems, " "), "without the log on its SSD") && s.Safe == wire.LevelLost &&
+			s.Chunks.Missing == 1 && replicatedBytes(victim.HTTP) > 0
+	}))
+	if n := replicatedBytes(victim.HTTP); n != len(synced) {
+		t.Errorf("%d bytes were copied, want %d", n, len(synced))
+	}
+	if out, _ := c.try("missing"); strings.Count(out, "/one/log") != 1 || strings.Contains(out, "old") {
+		t.Errorf("varve missing:\n%s", out)
+	}
+	c.varve("filerepair", files[1].Name())
+	c.healed(time.Minute)
+	c.down()
+	c.up()
+	c.sh(`for f in $M/old? $M/one/old?; do seq 20000 | cmp - $f; done; cat $M/one/log > /dev/null`)
+	if got, err := os.ReadFile(files[0].Name()); err != nil || !bytes.Equal(got, synced) {
+		t.Errorf("the file with two copies has %d bytes; error: %v", len(got), err)
+	}
+}
+
+var replicatedMetric = regexp.MustCompile(`(?m)^varve_chunkd_replicated_bytes_total (\d+)`)
+
+// replicatedBytes is what a chunkserver has copied from others since its start; 0 if it does not answer.
+func replicatedBytes(addr string) (n int) {
+	answer, err := http.Get(fmt.Sprintf("http://%s/metrics", addr))
+	if err != nil {
+		return 0
+	}
+	defer answer.Body.Close()
+	text, _ := io.ReadAll(answer.Body)
+	if m := replicatedMetric.FindSubmatch(text); m != nil {
+		n, _ = strconv.Atoi(string(m[1]))
+	}
+	return n
+}
