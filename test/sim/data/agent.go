@@ -56,7 +56,7 @@ func (a *agent) session() {
 	var reply wire.RegisterReply
 	if err := s.call(c, &wire.Register{
 		Server: s.h.id, Addr: s.h.addr(), Pid: uint32(s.h.n), Cluster: s.cluster, Epoch: s.Epoch(), Disks: s.disks(),
-		Host: s.h.hostSetting(), Mark: s.mark.Later(segment.MarkOf(s.store.Store)),
+		Host: s.h.hostSetting(), Mark: s.mark.Later(segment.MarkOf(s.store.Store)), Logs: s.w.plan.ssds,
 	}, &reply); err != nil {
 		return
 	}
@@ -72,6 +72,11 @@ func (a *agent) session() {
 	if reply.Epoch != 0 && reply.Epoch == s.Epoch() {
 		s.leader = c
 	}
+	for s.h.ssd.lost { // its disk is being opened
+		if s.w.Sleep(beat / 4); s.beat(c) != nil {
+			return
+		}
+	}
 	a.listen, a.changes, a.damaged = true, replica.Changes{}, s.brokenChunks()
 	report := wire.Report{Last: true}
 	s.store.Chunks(func(id chunk.ID, info segment.Info) bool {
@@ -81,7 +86,12 @@ func (a *agent) session() {
 		return true
 	})
 	sortCopies(report.Copies)
-	err = s.call(c, &report, nil)
+	if s.w.plan.ssds { // the master must know that the disk serves
+		err = s.call(c, &wire.Beat{Disks: s.disks()}, &wire.BeatReply{})
+	}
+	if err == nil {
+		err = s.call(c, &report, nil)
+	}
 	for err == nil && c.Err() == nil {
 		s.w.Sleep(beat)
 		if err = a.pass(c); err == nil {
@@ -104,6 +114,9 @@ func (s *server) beat(c *link.Conn) error {
 }
 
 func (s *server) disks() []wire.Disk {
+	if s.h.ssd.lost {
+		return []wire.Disk{{Path: "/disk", ID: uint64(s.h.id), Failed: true, Opening: true}}
+	}
 	sp := s.store.Space()
 	if s.h.ballast {
 		sp.Used, sp.Free = sp.Used+sp.Total/2, sp.Free-sp.Total/2

@@ -3,14 +3,14 @@ package data
 import (
 	"github.com/varvefs/varve/internal/chunkd/replica"
 	"github.com/varvefs/varve/link"
-	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
 
 // audit runs the replica.Auditor of the disk, for as long as the process runs.
 func (s *server) audit() {
-	a := replica.Auditor{Disk: orderDisk{s}, Ledger: segment.Ledger{Store: s.store.Store}}
+	s.discardSuspects()
+	a := replica.Auditor{Disk: orderDisk{s}, Ledger: s.ledger()}
 	var checked *link.Conn
 	for finalized := s.w.Now; ; s.w.Sleep(s.w.Between(10*seed.Ms, 60*seed.Ms)) {
 		h := auditHost{orderHost{server: s, conn: s.leader}}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
@@ -23,6 +24,7 @@ type serverHost struct {
 	*host
 	id   chunk.Server
 	disk *sim.Disk
+	ssd  ssd
 	run  *server // nil: the process is dead
 
 	stalled bool                       // the disk
@@ -57,6 +59,7 @@ type server struct {
 	floors   map[auth.PublicKey]uint32 // of wire.Revocations; nil: none has come
 	voided   replica.Voided
 	broken   map[chunk.ID]bool // damaged replicas that were not replaced yet
+	direct   map[chunk.ID]bool // written past the log: see segment.Write.Direct
 }
 
 const hopTimeout = 300 * seed.Ms
@@ -76,7 +79,7 @@ func (h *serverHost) start() {
 	}
 	s := &server{
 		process: h.newProcess(wire.RoleChunkd), h: h,
-		peers: map[peerKey]*peer{}, broken: map[chunk.ID]bool{},
+		peers: map[peerKey]*peer{}, broken: map[chunk.ID]bool{}, direct: map[chunk.ID]bool{},
 	}
 	s.store = h.openStore()
 	s.cluster = s.store.Identity().Cluster
@@ -88,6 +91,7 @@ func (h *serverHost) start() {
 		s.agents = append(s.agents, a)
 		s.Go(a.run)
 	}
+	s.useSSD()
 	s.Go(s.audit)
 	s.After(w.Between(0, 300*seed.Ms), s.keep)
 }
@@ -287,6 +291,9 @@ func (s *server) sync(r *link.Request) {
 		if err := s.store.Sync(ids); err != nil {
 			r.Fail(err)
 			return
+		}
+		if slices.ContainsFunc(ids, func(id chunk.ID) bool { return s.direct[id] }) {
+			_ = s.flushed(nil)
 		}
 		s.w.markIf(s.h.waits > waits, syncWaited)
 		r.Reply(nil, nil, nil)

@@ -27,6 +27,7 @@ var worlds = []struct {
 	{"parallel", 48, RunInParallel, 1},
 	{"warm", 48, RunWarm, 1},
 	{"kept", 48, RunWithKeptCaches, 2},
+	{"ssds", 36, RunWithSSDs, 3},
 	{"names", 100, RunWithNames, 6},
 }
 
@@ -56,6 +57,9 @@ func TestSeeds(t *testing.T) {
 			}
 			if s := sum.Warm; kind.name == "warm" && runs >= kind.seeds && min(s.Unlisted, s.Together, s.Returned, 4*s.Presumed) < runs {
 				t.Errorf("%d seeds have met too few caches and lost mounts: %+v", runs, s)
+			}
+			if s := sum.SSDs; kind.name == "ssds" && runs >= kind.seeds && min(s.Failed, s.Missing, s.Outdated, s.Named) == 0 {
+				t.Errorf("%d seeds have lost too few SSDs: %+v", runs, s)
 			}
 			if runs >= kind.seeds {
 				checkKeptStats(t, kind.name, &sum.Kept)
@@ -123,6 +127,7 @@ func (s *Stats) add(o *Stats) {
 		s.Disasters[kind] += n
 	}
 	s.Kept.add(&o.Kept)
+	s.SSDs.add(&o.SSDs)
 	s.Disabled |= o.Disabled
 	s.Virtual, s.Sum = s.Virtual+o.Virtual, s.Sum*31+o.Sum
 }

@@ -75,10 +75,14 @@
 // TestSeeds/kept has sites in which a second mount keeps cached bytes without a capability, while files change in ways
 // that their attributes do not show, and masters fail or are set back (kept.go).
 //
+// TestSeeds/ssds has worlds of the first and fourth kind whose chunkservers acknowledge writes from a log on an SSD, which
+// ssd.go models. SSDs fail, or are missing or outdated after a crash; ssdsite.go says which files may be lost, and how.
+//
 // TestSeeds/names has worlds without chunkservers, in which programs look up, list and change the same few names, with and
 // without waiting for the master (naming.go). Mounts return and regain their capabilities, and live through failovers and
 // restored backups. The cache of names is real (internal/dircache); names.go models the calls around it, and nametruth.go
 // says what it must answer.
 //
-// Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, names_test.go, marks.go).
+// Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, names_test.go,
+// ssd_test.go, marks.go).
 package data

@@ -71,7 +71,7 @@ func (s *server) yield() { s.w.Sleep(s.w.Rare(50 * seed.Us)) }
 
 func (s *server) Epoch() uint64 { return s.store.Epoch() }
 
-func (s *server) StoreEpoch(epoch uint64) error { return s.store.SetEpoch(epoch) }
+func (s *server) StoreEpoch(epoch uint64) error { return s.flushed(s.store.SetEpoch(epoch)) }
 
 // orderHost is the server as the replica.Host of one order. Fibers need no locks.
 type orderHost struct {
@@ -81,9 +81,15 @@ type orderHost struct {
 	sent  era // when the master sent the order
 }
 
-func (h orderHost) Lock(chunk.ID) *replica.Fence              { return &h.fence }
-func (h orderHost) Unlock(chunk.ID)                           {}
-func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) { return orderDisk{h.server}, nil }
+func (h orderHost) Lock(chunk.ID) *replica.Fence { return &h.fence }
+func (h orderHost) Unlock(chunk.ID)              {}
+
+func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) {
+	if h.h.ssd.lost {
+		return nil, replica.ErrOpening
+	}
+	return orderDisk{h.server}, nil
+}
 
 func (h orderHost) Report() error {
 	h.leader = h.conn
@@ -102,6 +108,9 @@ func (h orderHost) EachDisk(chunks map[replica.Disk][]chunk.ID, do func(replica.
 func (s *server) Find(id chunk.ID) (replica.Disk, replica.Info, error) {
 	d := orderDisk{s}
 	info, ok := d.Stat(id)
+	if s.h.ssd.lost {
+		return nil, replica.Info{}, replica.ErrOpening
+	}
 	if !ok {
 		return nil, info, status.Errorf(status.NoChunk, "chunk %v", id)
 	}
@@ -131,12 +140,12 @@ func (d orderDisk) Sync(ids []chunk.ID) error {
 
 func (d orderDisk) SetVersion(id chunk.ID, v chunk.Version) error {
 	d.yield()
-	return d.store.SetVersion(id, v)
+	return d.flushed(d.store.SetVersion(id, v))
 }
 
 func (d orderDisk) Delete(ids []chunk.ID) error {
 	d.yield()
-	return d.store.Delete(ids)
+	return d.flushed(d.store.Delete(ids))
 }
 
 // checkedDisk is the disk as an order to delete copies gets it.
@@ -148,15 +157,15 @@ type checkedDisk struct {
 func (d checkedDisk) Delete(ids []chunk.ID) error {
 	d.yield()
 	d.w.checkDelete(d.h, ids, d.sent)
-	return d.store.Delete(ids)
+	return d.flushed(d.store.Delete(ids))
 }
 
 func (d orderDisk) Clone(m *wire.Clone) error {
 	d.yield()
 	if m.Replace {
-		return segment.Repair{Store: d.store.Store}.CloneOver(m.From, m.Version, m.To, m.ToVersion)
+		return d.flushed(segment.Repair{Store: d.store.Store}.CloneOver(m.From, m.Version, m.To, m.ToVersion))
 	}
-	return d.store.Clone(m.From, m.Version, m.To, m.ToVersion)
+	return d.flushed(d.store.Clone(m.From, m.Version, m.To, m.ToVersion))
 }
 
 func (d orderDisk) Trim(m *wire.Trim) error {
@@ -165,7 +174,7 @@ func (d orderDisk) Trim(m *wire.Trim) error {
 	if err != nil {
 		return err
 	}
-	return d.Sync([]chunk.ID{m.Chunk})
+	return d.flushed(d.Sync([]chunk.ID{m.Chunk}))
 }
 
 func (d orderDisk) Read(id chunk.ID, v chunk.Version, p []byte) error {
@@ -216,7 +225,7 @@ func (d orderDisk) Import(m *wire.Replicate) error {
 	if err := d.fetch(m, imp); err != nil {
 		return err
 	}
-	if err := imp.Commit(); err != nil {
+	if err := d.flushed(imp.Commit()); err != nil {
 		return err
 	}
 	d.w.Notef("%s: has copied chunk %v, version %v, from %v", d.h, m.Loc.Chunk, m.Version, m.Loc.Replicas)
@@ -243,7 +252,7 @@ func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
 	d.yield()
 	for k, err := range repair.CommitAll(whole) {
 		m := list[places[k]]
-		if errs[places[k]] = err; err == nil {
+		if errs[places[k]] = d.flushed(err); err == nil {
 			d.w.Notef("%s: has copied chunk %v, version %v, in a batch from %v",
 				d.h, m.Loc.Chunk, m.Version, m.Loc.Replicas)
 			d.w.stats.Copies++

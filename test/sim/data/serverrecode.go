@@ -142,7 +142,7 @@ func (t *ownTarget) Commit() error {
 	if t.h.yield(); t.h.conn.Err() != nil {
 		return t.h.conn.Err()
 	}
-	return replica.CommitPart(t.h, t.id, t.epoch, t.imp.Commit)
+	return replica.CommitPart(t.h, t.id, t.epoch, func() error { return t.h.flushed(t.imp.Commit()) })
 }
 
 func (t *ownTarget) Close() {

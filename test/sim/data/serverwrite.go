@@ -61,6 +61,9 @@ func (w *writing) store() (segment.Ticket, error) {
 	}
 	_, info, err := s.Find(m.Chunk)
 	change, err := replica.PlanWrite(m, info.Version, err)
+	if err == nil && s.h.ssd.lost { // there is no other disk for a new copy
+		err = replica.ErrOpening
+	}
 	if err == nil {
 		err = change.CheckEpoch(s, m)
 	}
@@ -79,6 +82,7 @@ func (w *writing) store() (segment.Ticket, error) {
 	t, err := s.store.Write(o)
 	if err == nil {
 		s.Changed(change, m.Chunk)
+		s.direct[m.Chunk] = m.Part
 	}
 	return t, err
 }

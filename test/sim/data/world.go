@@ -97,6 +97,7 @@ type plan struct {
 	log         seed.Nanos // that a write of the changelog takes longer
 
 	ruinous bool   // disks are damaged, set back and filled: data may be lost, and truth.go does not apply
+	ssds    bool   // chunkservers have them: see ssd.go
 	room    uint64 // bytes of a chunkserver's disk; 0: plenty
 
 	names    int  // that a mount may cache; 0: any number
@@ -124,6 +125,7 @@ type Stats struct {
 	Shared                                                         SharedStats
 	Warm                                                           WarmStats
 	Kept                                                           KeptStats
+	SSDs                                                           SSDStats
 	Names                                                          NameStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
