@@ -225,7 +225,8 @@ test-vm: build
 # or ON="DIR...", a directory or several mounts of one file system. CLASS='ec(4,2)' has the files coded, and
 # folded as soon as they rest. FAULTS=leader,snapshot,worker chooses what strikes.
 # FILLED=85 fills the disks to so many percent, and loses one every few minutes. ROWS and SKIP are regular expressions
-# that select rows of test/calls, such as ROWS='^append/aio'. ARGS=-help lists further options.
+# that select rows of test/calls, such as ROWS='^append/aio'. ARGS=-ssd has hard disks with SSDs, and loses those.
+# ARGS=-help lists further options.
 TORMENT ?= 2h
 ON      ?=
 FAULTS  ?=

@@ -58,6 +58,9 @@ func (all newestCopies) read(dir string) (err error) {
 	versions := map[chunk.ID]chunk.Version{}
 	s.Chunks(func(id chunk.ID, info segment.Info) bool { versions[id] = info.Version; return true })
 	for id, version := range versions {
+		if version == 0 { // it is known to be outdated
+			continue
+		}
 		k := storedCopy{dir: dir, version: version}
 		if k.sum, err = sumOf(s, id, version); err != nil {
 			return err

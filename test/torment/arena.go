@@ -25,6 +25,8 @@ type arena struct {
 	beside   *mount // of the ballast
 	nextLoss time.Time
 
+	ssds []*ssdMount // with the fault "ssd"
+
 	mounts []*mount
 	only   []model.Op
 	rows   calls.Selection
@@ -161,12 +163,14 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 			err = a.mounts[on].reload()
 		case "snapshot":
 			err = a.snapshot(c, on)
+		case "ssd":
+			err = a.loseSSD(ctx, c, rnd)
 		case "leader":
 			err = a.killLeader(c)
 		case "master", "chunkd":
 			err = a.killDaemon(c, fault, rnd)
 		default:
-			err = fmt.Errorf("-faults has %q, which is not one of none,leader,%s", fault, allFaults)
+			err = fmt.Errorf("-faults has %q, which is not one of none,leader,ssd,%s", fault, allFaults)
 		}
 		if err == nil {
 			err = a.loseDisk(ctx, c, rnd)

@@ -40,6 +40,11 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 	case class != "":
 		a.daemons["chunkd"], c.Env = 7, []string{"VARVE_MASTER_STRIPE_DELAY=10ms"}
 	}
+	if slices.Contains(list(o.faults), "ssd") {
+		if err := a.mountSSDs(c); err != nil {
+			return err
+		}
+	}
 	common := c.Env
 	c.Env = append(slices.Clone(common), a.disabler.env("up", 0)) // its masters inherit that
 	if err := c.Up("--limit", limit, "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
@@ -105,7 +110,11 @@ func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 		}
 	}
 	dir := filepath.Dir(c.Dir)
-	if err = errors.Join(err, c.Down()); err == nil {
+	err = errors.Join(err, c.Down())
+	for _, m := range a.ssds {
+		err = errors.Join(err, m.unmount())
+	}
+	if err == nil {
 		var compared int
 		compared, err = c.CompareCopies()
 		fmt.Fprintf(a.log, "the copies of %d chunks were compared\n", compared)

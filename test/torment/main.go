@@ -9,6 +9,7 @@
 //	go run ./test/torment -site -for 2h                   # as one of the jobs of a site with eight mounts; see site.go
 //	go run ./test/torment -files 0 -rows '^append/aio'    # only shared files, and only some calls
 //	go run ./test/torment -full 85                        # on disks that are 85 % full, and are lost one at a time
+//	go run ./test/torment -ssd                            # on hard disks with SSDs, which fail, hang, and are lost in crashes
 //
 // A failure names the seed of its file; -seed SEED -files 1 begins with the same steps again, as far
 // as time and the kills do not matter. "make test" runs it briefly, "make torment" for hours.
@@ -55,7 +56,7 @@ type options struct {
 
 	rows, skip, shared, mountOptions, disable string
 
-	site           bool
+	ssd, site      bool
 	every, slowest time.Duration
 	packaging      string
 }
@@ -75,6 +76,7 @@ func main() {
 		optim.All.String()+"; empty: each process draws them")
 	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
 	flag.IntVar(&o.full, "full", 0, "fill the disks to this percentage, and lose one every few minutes; needs 9 GB")
+	flag.BoolVar(&o.ssd, "ssd", false, "add the fault ssd: the disks count as hard disks with SSDs, which are lost with and without a crash")
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
 	flag.StringVar(&o.state, "state", "", "new directory for the cluster; empty: a temporary one")
 	flag.StringVar(&o.log, "log", "", "append reports to this file, too")
@@ -95,6 +97,9 @@ func main() {
 func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if o.seed == 0 {
 		o.seed = uint64(rand.Uint32())
+	}
+	if o.ssd {
+		o.faults = cmp.Or(o.faults, allFaults) + ssdFaults
 	}
 	if o.log != "" {
 		f, err := os.OpenFile(o.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
