@@ -22,7 +22,7 @@ func TestSSDLostInACrash(t *testing.T) {
 	c.UseSSDs()
 	c.up()
 	c.sh(`mkdir $M/one; for i in 1 2 3 4; do seq 20000 > $M/old$i; done`)
-	c.varve("setgoal", "1", c.mnt+"/one")
+	c.varve("goal", "set", "1", c.mnt+"/one")
 	c.sh(`for i in 1 2 3 4; do seq 20000 > $M/one/old$i; done`)
 	c.down() // the chunkservers learn that these leases have ended
 	c.up()
