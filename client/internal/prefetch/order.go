@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// order is how a program goes through a directory.
+// order is how a program goes through a directory. Of several that fit equally well, the first counts.
 type order uint8
 
 const (
 	asListed order = iota // the youngest name first
-	reversed              // as the files were made, which is also about the order of their inode numbers
+	byNumber              // of the inode, as cp does. Numbers are reused, and each mount has its own ranges
+	reversed              // as the files were made
 	byName
 	anyOrder // none of these
 )
@@ -24,10 +25,10 @@ const (
 	votesAgainst = 3 // for a step that does not fit; more than for one that does, so that chance gives none
 )
 
-// cast counts a step to an entry that is later in the listing or not, and has a higher name or not.
-func (v *votes) cast(later, higher bool) {
-	for o, fits := range [...]bool{asListed: later, reversed: !later, byName: higher} {
-		if fits {
+// cast counts a step between the entries with two indexes.
+func (v *votes) cast(d *dir, from, to int) {
+	for o := range anyOrder {
+		if d.compare(o, from, to) < 0 {
 			v[o] = min(v[o]+1, votesMost)
 		} else {
 			v[o] = max(v[o]-votesAgainst, 0)
@@ -42,26 +43,43 @@ func (v *votes) order() order {
 	return anyOrder
 }
 
-// nameOrder has the first entries of a directory sorted by name. The others follow as they have arrived.
-type nameOrder struct {
+// compare orders the entries with two indexes.
+func (d *dir) compare(o order, a, b int) int {
+	switch o {
+	case byNumber:
+		return cmp.Compare(d.entries[a].ino, d.entries[b].ino)
+	case reversed:
+		return b - a
+	case byName:
+		return cmp.Compare(d.entries[a].name, d.entries[b].name)
+	}
+	return a - b
+}
+
+// sorted has the first entries of a directory by name or by number. The others follow as they have arrived.
+type sorted struct {
 	index    []int32 // by position
 	position []int32 // by index
 }
 
-// sort renews the order when the listing has doubled, or has ended, so that a growing one is not sorted for each page.
-func (d *dir) sort() {
+// sort sorts anew when the listing has doubled, or has ended, so that a growing one is not sorted for each page.
+func (d *dir) sort(o order) *sorted {
 	s, n := &d.byName, len(d.entries)
+	if o == byNumber {
+		s = &d.byNumber
+	}
 	if n == len(s.index) || n < 2*len(s.index) && !d.whole {
-		return
+		return s
 	}
 	s.index, s.position = make([]int32, n), make([]int32, n)
 	for i := range s.index {
 		s.index[i] = int32(i)
 	}
-	slices.SortFunc(s.index, func(a, b int32) int { return cmp.Compare(d.entries[a].name, d.entries[b].name) })
+	slices.SortFunc(s.index, func(a, b int32) int { return d.compare(o, int(a), int(b)) })
 	for position, i := range s.index {
 		s.position[i] = int32(position)
 	}
+	return s
 }
 
 // position is where the entry with an index comes in an order. The beginning, -1, stays.
@@ -70,9 +88,9 @@ func (d *dir) position(o order, index int) int {
 	case index < 0:
 	case o == reversed:
 		return len(d.entries) - 1 - index
-	case o == byName:
-		if d.sort(); index < len(d.byName.position) {
-			return int(d.byName.position[index])
+	case o == byName, o == byNumber:
+		if s := d.sort(o); index < len(s.position) {
+			return int(s.position[index])
 		}
 	}
 	return index
@@ -83,9 +101,9 @@ func (d *dir) at(o order, position int) *entry {
 	switch o {
 	case reversed:
 		position = len(d.entries) - 1 - position
-	case byName:
-		if d.sort(); position < len(d.byName.index) {
-			position = int(d.byName.index[position])
+	case byName, byNumber:
+		if s := d.sort(o); position < len(s.index) {
+			position = int(s.index[position])
 		}
 	}
 	return &d.entries[position]

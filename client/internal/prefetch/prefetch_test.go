@@ -169,6 +169,7 @@ func sortedBy(f func(a, b wire.DirEntry) int) func(*mount, []wire.DirEntry) []wi
 var (
 	inListing  = sortedBy(func(_, _ wire.DirEntry) int { return 0 })
 	inNames    = sortedBy(func(a, b wire.DirEntry) int { return cmp.Compare(a.Name, b.Name) })
+	inNumbers  = sortedBy(func(a, b wire.DirEntry) int { return cmp.Compare(a.Attr.Ino, b.Attr.Ino) })
 	filesFirst = sortedBy(func(a, b wire.DirEntry) int { return cmp.Compare(a.Attr.Kind, b.Attr.Kind) })
 )
 
@@ -200,7 +201,8 @@ func TestWalksRarelyWait(t *testing.T) {
 		percent int // of the files for which it may wait
 	}{
 		"grep -r":       {program{true, inListing}, 2},
-		"cp -r":         {program{true, backwards}, 2},
+		"cp -r":         {program{true, inNumbers}, 2},
+		"oldest first":  {program{true, backwards}, 2},
 		"sorted tar":    {program{true, inNames}, 2},
 		"os.walk":       {program{true, filesFirst}, 5},
 		"git":           {program{false, inNames}, 8},
@@ -305,6 +307,23 @@ func TestOneFileInAHundred(t *testing.T) {
 		if m.fetched[Bytes] > m.used[Bytes]/10 {
 			t.Errorf("%v: %d files were fetched for %d", size, m.fetched[Bytes], m.used[Bytes])
 		}
+	}
+}
+
+// Four hosts have filled a directory at the same time, and a program reads what one of them has written.
+func TestFilesOfOneWriter(t *testing.T) {
+	const files, writers, run = 8000, 4, 50
+	m := newMount(1)
+	dir := m.grow(files, 0, 0)
+	list := m.tree[dir]
+	for i := range files {
+		list[files-1-i].Attr.Ino = inode.Ino((1+i/run%writers)*files + i)
+	}
+	for _, e := range inNumbers(m, m.list(dir))[:files/writers] {
+		m.use(Bytes, e.Attr.Ino)
+	}
+	if m.waits[Bytes] > m.used[Bytes]/50 || len(m.has[Bytes]) > horizon {
+		t.Errorf("it waits for %d of %d files, and %d were fetched in vain", m.waits[Bytes], m.used[Bytes], len(m.has[Bytes]))
 	}
 }
 

@@ -61,10 +61,11 @@ type dir struct {
 
 	entries []entry // as they have arrived
 	whole   bool    // a listing has ended
-	byName  nameOrder
-	ahead   int   // entries that were fetched ahead and not yet used
-	located int   // entries that unlocated has passed, from the first on
-	unread  int64 // bytes of small files
+	ahead   int     // entries that were fetched ahead and not yet used
+	located int     // entries that unlocated has passed, from the first on
+	unread  int64   // bytes of small files
+
+	byName, byNumber sorted
 
 	entered needSet // with which programs have been in it or below it
 	listed  bool
@@ -179,7 +180,8 @@ func (p *Policy) clear(d *dir) {
 	if p.size -= len(d.entries); d.used[Bytes] > 0 {
 		p.unread -= d.unread
 	}
-	d.entries, d.byName, d.unread, d.ahead, d.located, d.used = nil, nameOrder{}, 0, 0, 0, [needs]int32{}
+	d.entries, d.byName, d.byNumber = nil, sorted{}, sorted{}
+	d.unread, d.ahead, d.located, d.used = 0, 0, 0, [needs]int32{}
 }
 
 // enter notes a use of a directory. The first one for each need takes over the order and the needs that the program has
@@ -227,7 +229,7 @@ func (p *Policy) visit(at place, need Need) (near bool) {
 	e.used.add(need)
 	if p.enter(d, need); d.used[need] > 0 {
 		last := int(d.last[need])
-		d.votes.cast(last < at.index, d.entries[last].name < e.name)
+		d.votes.cast(d, last, at.index)
 		p.votes = d.votes
 		if o := d.votes.order(); o != anyOrder {
 			step := d.position(o, at.index) - d.position(o, last)
