@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/permit"
 )
 
 // Offsets in a directory: 0 is the start, 1 lies behind ".", 2 behind "..", and
@@ -65,6 +66,8 @@ func (f *fileSystem) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gof
 // ReadDirPlus lists names with their inodes, as if each had been looked up.
 func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
 	ctx, dir := f.request(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
+	// The kernel would let a mapped caller use the names without a lookup, also in a directory that it may only read.
+	searches := f.judge(ctx, func(j *permit.Judge) error { return j.May(j.Inode(dir), inode.MayExec) }) == gofuse.OK
 	f.dirs.BeginLook(dir)
 	// Entries are written while the listing goes on, before EndLook can tell
 	// whether they may be cached; their TTLs are taken back then.
@@ -76,7 +79,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		}
 		// The kernel takes no inodes for "." and "..". It must take no old size for an open file.
 		outdated := e.Node.AttrTTL == 0 && f.inodes.Get(e.Node.Attr.Ino) != nil
-		if off > behindDotDot && !outdated &&
+		if off > behindDotDot && searches && !outdated &&
 			(e.Node.Attr.Kind != inode.Dir || f.listDirEntry(&in.InHeader, e.Node.Attr.Ino, e.Name)) {
 			f.fillFound(ctx, eo, &in.InHeader, &e.Node, true)
 			outs = append(outs, eo)

@@ -127,6 +127,8 @@ func checkMapped(t *testing.T, p pair, users ...int) {
 	must(t, errors.Join(os.Mkdir(p.b+"/roots", 0o755), os.Mkdir(p.b+"/users", 0o700)))
 	must(t, os.Chown(p.b+"/users", 1001, 1001))
 	write(t, p.b+"/users/file", "text")
+	must(t, os.Mkdir(p.b+"/names", 0o744))
+	write(t, p.b+"/names/file", "text")
 	for _, uid := range users {
 		dir := fmt.Sprintf("/by%d", uid)
 		mine, public := p.a+dir+"/file", p.a+"/public"
@@ -136,6 +138,10 @@ func checkMapped(t *testing.T, p pair, users ...int) {
 					t.Errorf("user %d: %s: %v, want %v", uid, what, got, want)
 				}
 			}
+			if names, err := os.ReadDir(p.a + "/names"); len(names) != 1 {
+				t.Errorf("user %d lists %v: %v", uid, names, err)
+			}
+			wantErr("a listed file in a directory without search permission", readable(p.a+"/names/file"), unix.EACCES)
 			wantErr("mkdir", os.Mkdir(p.a+dir, 0o700), nil)
 			wantErr("create 0444", os.WriteFile(mine, []byte("mine"), 0o444), nil)
 			wantErr("open it to write", appendText(mine, "x", 0), unix.EACCES)
