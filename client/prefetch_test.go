@@ -118,6 +118,28 @@ func TestTreeIsFetchedAhead(t *testing.T) {
 	}
 }
 
+// Files that were read would displace those that are still to be read.
+func TestFetchedFilesLeaveTheCacheWhenRead(t *testing.T) {
+	connect, _, _ := makeTree(t)
+	c := connect()
+	walk(t, c, c.Root(), watchPrefetch(c), func(ino inode.Ino) {
+		f, err := c.OpenFile(bg, ino, syscall.O_RDONLY)
+		noError(t, err)
+		before := c.count("block_hits")
+		if got := read(t, f, 0, 4); string(got) != "text" {
+			t.Errorf("file %d has %q", ino, got)
+		}
+		if f.n.mu.Lock(); c.count("block_hits") > before && f.n.hasCached() {
+			t.Errorf("file %d is still cached", ino)
+		}
+		f.n.mu.Unlock()
+		noError(t, f.Close())
+	})
+	if hits := c.count("block_hits"); hits < treeFiles*8/10 {
+		t.Errorf("only %d files were fetched ahead", hits)
+	}
+}
+
 func TestModesOfATreeAreChangedAsync(t *testing.T) {
 	connect, _, files := makeTree(t)
 	c, other := connect(), connect()

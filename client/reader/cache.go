@@ -49,6 +49,7 @@ type block struct {
 	lru.Links[block]
 	users   int
 	dropped bool
+	once    bool      // it goes when all of it was read
 	taken   int64     // bytes that were read of it
 	aheadOf *Stream   // it was made ahead of this one, and was not read yet
 	since   time.Time // when it began to wait for it
@@ -287,9 +288,16 @@ func (c *cache) put(b *block) {
 func (c *cache) consume(b *block, n, fileSize int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if b.taken += n; (b.isSlice() || b.taken >= b.size && fileSize > c.limit) && !b.dropped {
+	if b.taken += n; (b.isSlice() || b.taken >= b.size && (b.once || fileSize > c.limit)) && !b.dropped {
 		c.remove(b)
 	}
+}
+
+// readOnce has a block that is in use go when all of it was read. It would displace those that are still to be read.
+func (c *cache) readOnce(b *block) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	b.once = true
 }
 
 // grow changes what a block counts for.

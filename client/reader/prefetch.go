@@ -9,8 +9,10 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// prefetchMost is the size of the largest file that a Prefetch takes, in bytes.
-const prefetchMost = blockSize
+const (
+	prefetchMost = blockSize // bytes of the largest file that a Prefetch takes
+	copiedMost   = 16 << 10  // and of the largest that is copied out of its reply, whose buffer may be twice as large
+)
 
 // Prefetch brings small files into the cache, with one write to each connection. Its zero value is empty.
 type Prefetch struct{ files []prefetched }
@@ -30,6 +32,7 @@ func (p *Prefetch) Add(r *Reader, f File) {
 	}
 	if b, made := r.block(f, 0, 0, true, nil); made {
 		f.Pin()
+		r.cache.readOnce(b)
 		r.met.prefetched.Add(int(b.size))
 		p.files = append(p.files, prefetched{block: b, loc: loc})
 	} else if b != nil {
@@ -72,7 +75,11 @@ func (r *Reader) collectFiles(first *servers.Server, files []prefetched) {
 		if f.asked.overtaken {
 			patience = 0
 		}
-		if err == nil {
+		switch {
+		case err != nil:
+		case len(reply.Data) > copiedMost:
+			p = piece{data: reply.Data, reply: reply}
+		default:
 			p.data = bytes.Clone(reply.Data)
 			reply.Free()
 		}
