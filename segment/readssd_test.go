@@ -137,17 +137,20 @@ func TestScansLeaveTheSSDAlone(t *testing.T) {
 }
 
 func TestSSDHidesNoDamage(t *testing.T) {
-	p, buf := newTiered(t), make([]byte, spindlePart)
-	read := p.warm()
-	list, _, err := p.Places(1, 1, 1, 0, blockSize, 1, nil, nil)
-	p.must(err)
-	p.disk.Flip(list[0].File.Name(), list[0].At+10, 1)
-	read()
-	p.scrub.scrubSegment(0, func(int) bool { return true })
-	if p.stat.scrubErrors.Get() != 1 {
+	damaged := func() *tiered {
+		p := newTiered(t)
+		read := p.warm()
+		list, _, err := p.Places(1, 1, 1, 0, blockSize, 1, nil, nil)
+		p.must(err)
+		p.disk.Flip(list[0].File.Name(), list[0].At+10, 1)
+		read()
+		return p
+	}
+	p := damaged()
+	if p.scrub.scrubSegment(0, func(int) bool { return true }); p.stat.scrubErrors.Get() != 1 {
 		t.Error("the scrubber has not read the hard disk")
 	}
-	if err := p.ReadMedium(1, 1, 0, buf); !errors.Is(err, status.Corrupt) {
+	if err := damaged().ReadMedium(1, 1, 0, make([]byte, spindlePart)); !errors.Is(err, status.Corrupt) {
 		t.Errorf("the medium reads with %v", err)
 	}
 }
