@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/engine"
@@ -35,13 +36,13 @@ const (
 // stores and closed after them. Its fields are constant.
 type ssd struct {
 	path string      // "": the server has none
-	disk engine.Disk // nil: it has none, or cannot use it...
-	err  error       // ...for this reason
+	disk engine.Disk // nil: it has none, or cannot open it
+	err  error       // why it is not used, but for replaying its logs
 	logs *wal.Device // nil without disk
 
 	logSize, cacheSize int64 // bytes
 
-	cache *ssdcache.Cache // nil without disk
+	cache *ssdcache.Cache // nil without disk, and with err
 }
 
 // ssdRefusal is a mistake in the settings. It stops the start, which a fault of the SSD does not.
@@ -72,9 +73,9 @@ func openSSD(cfg *Config) (*ssd, error) {
 	opened, abandoned := make(chan *ssd), make(chan struct{})
 	go func() {
 		d := &ssd{path: cfg.SSD}
-		if err := d.open(cfg); err != nil {
-			_ = d.close(cfg.StopTimeout) // err says more
-			d = &ssd{path: cfg.SSD, err: datadir.Explain(err, cfg.SSD)}
+		if d.err = datadir.Explain(d.open(cfg), d.path); d.err != nil && d.disk != nil {
+			d.logs = wal.New(d.disk, 0) // what a crash has left there may still be readable
+			d.logs.Fail(d.err)
 		}
 		select {
 		case opened <- d:
@@ -91,7 +92,8 @@ func openSSD(cfg *Config) (*ssd, error) {
 	}
 	switch {
 	case errors.As(d.err, new(ssdRefusal)):
-		return d, fmt.Errorf("chunkd.ssd %s: %w", d.path, d.err)
+		_ = d.close(cfg.StopTimeout) // d.err says more
+		return new(ssd), fmt.Errorf("chunkd.ssd %s: %w", d.path, d.err)
 	case d.err != nil:
 		cfg.Log.Warn("SSD cannot be used; the server goes on without it", "dir", d.path, "err", d.err)
 	default:
@@ -159,6 +161,9 @@ func (d *ssd) openDisk(cfg *Config) (err error) {
 	}
 	if d.disk, err = open.Open(d.path, cfg.Backend, cfg.Log); errors.Is(err, engine.ErrInUse) {
 		return refuseSSD("%w; chunkservers that share an SSD need a directory each", err)
+	} else if (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) && mayHaveLogs(d.path) {
+		return refuseSSD("%w; it may have the last writes before a crash. Make it writable, or copy its files %s* to a "+
+			"directory that is and name that. To give those writes up, start without chunkd.ssd", err, logPrefix)
 	} else if err != nil {
 		return err
 	}
@@ -169,6 +174,12 @@ func (d *ssd) openDisk(cfg *Config) (err error) {
 		cfg.Log.Warn("chunkd.ssd seems to be on a hard disk, which makes the server slower", "dir", d.path, "why", why)
 	}
 	return nil
+}
+
+// mayHaveLogs reports whether a directory has logs, or cannot tell.
+func mayHaveLogs(dir string) bool {
+	files, err := os.ReadDir(dir)
+	return err != nil || slices.ContainsFunc(files, func(f fs.DirEntry) bool { return strings.HasPrefix(f.Name(), logPrefix) })
 }
 
 // sameFile reports whether a path leads to a file. A hard disk that hangs does not hold up the SSD.
@@ -230,7 +241,7 @@ func (d *ssd) size(cfg *Config) (int64, error) {
 
 // failure says why the server does not use its SSD, or a part of it.
 func (d *ssd) failure() error {
-	if d.disk == nil {
+	if d.cache == nil {
 		return d.err
 	}
 	if err := d.logs.Err(); err != nil {

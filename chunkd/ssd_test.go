@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/ssdcache"
+	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -107,6 +109,43 @@ func TestStartWithoutItsSSD(t *testing.T) {
 		if why := ssdFailure(s); !strings.Contains(why, want) || !strings.Contains(why, cfg.SSD) {
 			t.Errorf("the server reports %q; want %q", why, want)
 		}
+	}
+}
+
+// spaceless is a disk that cannot tell its space.
+type spaceless struct{ engine.Disk }
+
+func (spaceless) Space() (total, free uint64, err error) { return 0, 0, syscall.EIO }
+
+func TestLogsOfAFaultySSDAreRead(t *testing.T) {
+	disk := sim.New(sim.Config{})
+	left, err := wal.New(disk, 0).Create(1, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := openSSD(&Config{SSD: "/ssd", ssdDisk: spaceless{disk}, ssdWait: time.Hour, Log: testLog})
+	if err != nil || d.failure() == nil || d.logs.Err() == nil {
+		t.Fatalf("it is refused or in use: %v", err)
+	}
+	if _, err := d.logs.Read(wal.Wanted{Disk: 1, ID: left.ID(), From: 1}); errors.Join(err, d.close(time.Hour)) != nil {
+		t.Error(err)
+	}
+}
+
+func TestReadOnlySSDWithLogsStopsTheStart(t *testing.T) {
+	cfg := ssdConfig(t, nil)
+	if err := syscall.Mount("ssd", cfg.SSD, "tmpfs", 0, ""); err != nil {
+		t.Skipf("mount: %v", err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(cfg.SSD, syscall.MNT_DETACH) })
+	err := os.WriteFile(filepath.Join(cfg.SSD, logPrefix+"1"), nil, 0o600)
+	if err = errors.Join(err, syscall.Mount("", cfg.SSD, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, "")); err != nil {
+		t.Fatal(err)
+	}
+	if s, err := Start(cfg); err == nil {
+		t.Errorf("the server starts, and closes with %v", s.Close())
+	} else if !strings.Contains(err.Error(), "last writes") {
+		t.Error(err)
 	}
 }
 

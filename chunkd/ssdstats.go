@@ -9,7 +9,7 @@ func (s *Server) ssdUse() (use wire.SSDUse) {
 		return use
 	}
 	use.Path, use.Failed = d.path, d.failure() != nil
-	if d.disk != nil {
+	if d.cache != nil {
 		st, logs := d.cache.Stats(), d.logs.Stats()
 		use.Backlog, use.LogSize, use.Written = uint64(logs.Backlog), uint64(logs.Size), st.Written+uint64(logs.Written)
 		use.Cache = wire.CacheUse{

@@ -67,8 +67,8 @@ type region struct {
 	buf    []byte
 }
 
-// Open starts an empty cache, which has Err if the SSD fails. It takes the file of an earlier one, or removes that if
-// its size differs. A new file is made in the background.
+// Open starts an empty cache, which has Err if the SSD fails. It takes the file of an earlier one, unless its size
+// differs. It is then replaced in the background.
 func Open(cfg Config) *Cache {
 	cfg.Size = max(cfg.Size/regionSize, 2) * regionSize
 	slots := int(cfg.Size / BlockSize)
@@ -80,7 +80,7 @@ func Open(cfg Config) *Cache {
 	if err == nil && file.Size() == cfg.Size {
 		c.file = file
 	} else if err == nil {
-		err = errors.Join(file.Close(), cfg.Disk.Remove(cfg.Name))
+		err = file.Close()
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.fail(err)

@@ -113,6 +113,7 @@ func (c *Cache) read(ops []*engine.Op) bool {
 // write makes the file, and writes one region at a time, which leaves the SSD's queue short for the log and for readers.
 func (c *Cache) write() {
 	if c.file == nil {
+		_ = c.cfg.Disk.Remove(c.cfg.Name) // if there is one and it stays, Create fails
 		file, err := c.cfg.Disk.Create(c.cfg.Name, c.cfg.Size)
 		if err != nil {
 			c.fail(err)
