@@ -130,6 +130,8 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		r.Ask, r.spare = r.spare, nil
 		r.Next++
 		return Again, nil, nil
+	case len(others) > 0 && !r.known && r.Blind:
+		return 0, nil, status.Errorf(status.NoServers, "chunk %v: a valid copy may be on a server that is away", r.Chunk)
 	}
 	return 0, nil, status.Errorf(status.IO, "chunk %v: no copy is left", r.Chunk)
 }

@@ -317,3 +317,17 @@ func TestRaiseOfAFailedCopy(t *testing.T) {
 		t.Errorf("the writer is told: %v", err)
 	}
 }
+
+// TestRaiseWhileACopyIsAway: a new leader has heard only of an outdated one.
+func TestRaiseWhileACopyIsAway(t *testing.T) {
+	f := leased(1, 0)
+	r := NewRaise(&f.Chunk, nil, f.Up[:1], nil, 1)
+	r.Blind, r.Unused = true, true
+	var err error
+	for outcome := Again; outcome == Again && err == nil; {
+		outcome, _, err = r.Judge(&f.Chunk, false, []Answer[wire.Empty]{{Server: 1, Err: status.StaleVersion}})
+	}
+	if status.CodeOf(err) != status.NoServers {
+		t.Errorf("the writer is told: %v", err)
+	}
+}

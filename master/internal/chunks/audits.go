@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
@@ -310,11 +311,28 @@ func (a *Audits) suspects(s *server, m *wire.Audit) *wire.AuditReply {
 	return reply
 }
 
+// await makes the request for a lease wait while its chunk is compared, and reports whether it waits. A leader that has
+// just begun also waits for the other copies of a doubted one: the lease would make them stale before any comparison.
+func (a *Audits) await(w Waiter, id chunk.ID) bool {
+	until := a.begun.Add(peerWait)
+	if !a.undecided(id) || !a.servers.Missing() || !a.host.Now().Before(until) {
+		return a.comparer.await(w, id)
+	}
+	a.host.Waits().UntilDeadline(wait.For(wait.ServerBack), int64(until.Sub(a.cfg.Start)), w.Retry)
+	return true
+}
+
+// undecided reports whether a chunk has copies that wait for a verdict.
+func (a *Audits) undecided(id chunk.ID) bool {
+	d := a.doubts[id]
+	return d != nil && slices.ContainsFunc(d.copies, func(k *doubtedCopy) bool { return k.verdict == undecided })
+}
+
 // retry is decide for a chunk that may have undecided copies. The end of a lease calls it, so that they are compared
 // before the writer gets the next one.
 func (a *Audits) retry(id chunk.ID) {
-	if d := a.doubts[id]; d != nil && slices.ContainsFunc(d.copies, func(k *doubtedCopy) bool { return k.verdict == undecided }) {
-		a.decide(id, d)
+	if a.undecided(id) {
+		a.decide(id, a.doubts[id])
 	}
 }
 

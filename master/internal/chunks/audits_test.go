@@ -300,3 +300,21 @@ func TestRepairOfOutdatedCopies(t *testing.T) {
 		c.wantValid(loc.Chunk, want)
 	}
 }
+
+// TestLeaseAwaitsTheOtherCopy: a new leader does not let a writer go on with a doubted copy alone.
+func TestLeaseAwaitsTheOtherCopy(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	ino, loc := c.store()
+	c.server(2).die()
+	c.stepDown()
+	c.lead()
+	c.server(1).restart(loc.Chunk, 0)
+	c.server(1).audit(0)
+	next := c.prepare(ino)
+	if !next.waiting() {
+		t.Fatalf("the lease does not wait: %v", next.err)
+	}
+	c.server(2).join()
+	c.pass(tick)
+	c.must(next.err)
+}

@@ -63,7 +63,7 @@ func (l *Leases) Prepare(c Change, m *wire.Lease) (have Existing, err error) {
 		case k.Lease != 0, l.recovery.mayAdopt(&k):
 			l.recovery.Then(k.ID, c.Retry)
 			err = wait.ErrWaiting
-		case l.audits.comparer.await(c, k.ID), l.converter.yield(c, k.ID):
+		case l.audits.await(c, k.ID), l.converter.yield(c, k.ID):
 			err = wait.ErrWaiting
 		case l.replicas.plan.Healing().Incomplete(k.ID) && (l.servers.Missing() || l.disks.Away() > 0):
 			// A copy there may have the lost blocks, and would be stale.

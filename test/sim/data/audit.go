@@ -20,6 +20,7 @@ func (s *server) audit() {
 			if settled, _ := a.Check(h); settled {
 				checked = h.conn
 			}
+			s.audited = h.conn
 		case s.w.Now-finalized >= replica.FinalizeBeats*beat:
 			finalized = s.w.Now
 			_, _ = a.Finalize(h)

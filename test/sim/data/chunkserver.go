@@ -53,6 +53,7 @@ type server struct {
 	cluster string
 	mark    chunk.Mark
 	leader  *link.Conn // the last one on which a master has said that it leads
+	audited *link.Conn // the last one on which the doubted copies were shown
 	held    []func()   // what waits for a disk that stalls
 
 	draining bool                      // its disk
