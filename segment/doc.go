@@ -51,7 +51,8 @@
 // # Files
 //
 //	the store    store.go identify.go readonly.go manual.go ticker.go metrics.go work.go
-//	operations   write.go read.go readmany.go change.go places.go maprange.go ledger.go import.go repair.go lost.go verify*.go
+//	operations   write.go read.go readmany.go change.go places.go maprange.go ledger.go import.go repair.go lost.go
+//	             empty.go verify*.go
 //	the format   format.go super.go mark.go seal.go pages.go saved.go legacy.go
 //	the log      log.go frame.go batch.go gather.go
 //	on an SSD    walwrite.go walreplay.go walformat.go
