@@ -61,6 +61,24 @@ func TestCluster(t *testing.T) {
 	}
 }
 
+func TestClusterRowsForDisks(t *testing.T) {
+	for _, hosts := range []int{1, 2, 4} {
+		reports, errs := onHosts(t, hosts, func(_ int, o *ClusterOptions) context.Context {
+			o.Parts = []string{"syncs", "popular"}
+			return t.Context()
+		})
+		if errs[0] != nil || len(reports[0].Rows) != 10 {
+			t.Fatalf("%d hosts: %v, %+v", hosts, errs, reports[0])
+		}
+		writer := reports[0].Rows[2].Slowest.Host
+		for _, row := range reports[0].Rows {
+			if row.Value <= 0 || hosts > 1 && strings.HasSuffix(row.Name, "next reader") && row.Slowest.Host == writer {
+				t.Errorf("%d hosts: %+v", hosts, row)
+			}
+		}
+	}
+}
+
 func TestLockstep(t *testing.T) {
 	reports, errs := onHosts(t, 1, func(_ int, o *ClusterOptions) context.Context {
 		o.Parts, o.Mounts = []string{}, []string{o.Dir, o.Dir}

@@ -19,7 +19,7 @@ import (
 )
 
 // ClusterParts are the groups of rows, in their order.
-var ClusterParts = []string{"files", "segments", "strided", "log", "names", "locks"}
+var ClusterParts = []string{"files", "segments", "strided", "log", "names", "locks", "syncs", "popular"}
 
 // The sizes of IO500's hard patterns, and of the rest.
 const (
@@ -87,6 +87,9 @@ func (w *clusterWork) run(ctx context.Context) error {
 		{"names", func() error { return w.smallFiles(ctx, "a directory each", own) }},
 		{"names", func() error { return w.smallFiles(ctx, "one directory", one) }},
 		{"locks", func() error { return w.counter(ctx) }},
+		{"syncs", func() error { return w.syncs(ctx) }},
+		{"popular", func() error { return w.popularFile(ctx) }},
+		{"popular", func() error { return w.epochs(ctx) }},
 	} {
 		if w.Parts == nil || slices.Contains(w.Parts, load.part) {
 			if err := w.inFreshDir(ctx, load.run); err != nil {
