@@ -131,10 +131,11 @@ func (a *applier) purge(top uint32, effort int) error {
 	}
 	for dir := top; a.effort < effort; {
 		edge := s.nodes.ceiling(new(s.entriesOf(dir)), 0).value
+		if edge == 0 && dir == uint32(a.m.Root) {
+			return nil
+		}
 		slot := s.edges.at(edge).child
 		switch {
-		case edge == 0 && dir == uint32(a.m.Root):
-			return nil
 		case edge == 0:
 			edge, slot, dir = s.inodes.at(dir).name, dir, s.above(dir)
 		case s.inodes.at(slot).kind() == inode.Dir:

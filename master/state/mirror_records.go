@@ -120,8 +120,9 @@ func (a *applier) slot(id delta.ID) uint32 {
 
 // holding returns the directory that has what was removed, or 0. The name of each inode in it is its slot.
 func (a *applier) holding() uint32 {
-	if dir := a.s.edges.at(a.s.lookup(uint32(a.m.Root), a.m.Receipt.Holding)).child; a.kind(dir) == inode.Dir {
-		return dir
+	edge := a.s.lookup(uint32(a.m.Root), a.m.Receipt.Holding)
+	if edge != 0 && a.kind(a.s.edges.at(edge).child) == inode.Dir { // a new cluster has no edge 0 to read
+		return a.s.edges.at(edge).child
 	}
 	return 0
 }
