@@ -50,7 +50,7 @@ func (l *loop) trashSettled(q *request, dir inode.Ino, name string) bool {
 
 // lookup finds a name that is not hidden from s.
 func (s *session) lookup(l *loop, dir inode.Ino, name string) (inode.Ino, bool) {
-	if hidesHistory(l.st, dir, name) {
+	if hidesHistory(l.st, dir, name) && s.foreignMirror(l.st, dir) != 0 { // an import sets the class of the real one
 		return s.lookupSnap(l.st, dir, name)
 	}
 	if ino, found := l.st.Lookup(s.shownDir(l.st, dir), name); found && !s.access().Hidden(ino) {
