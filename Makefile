@@ -56,7 +56,7 @@ needs:
 QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
            ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate ./fuse/internal/isize ./perf/figures \
            $(addsuffix /...,$(filter-out %/mirror %/moosefs,$(wildcard ./internal/*))) \
-           $(addprefix ./internal/mirror/,stream extract pull) $(addprefix ./internal/moosefs/,metadata diff plan source verify)
+           $(addprefix ./internal/mirror/,stream extract pull) $(addprefix ./internal/moosefs/,metadata refresh diff plan source verify)
 quick:
 	$(GOTEST) -vet=off $(QUICK)
 
@@ -188,11 +188,12 @@ test-balance: needs
 test-exports: needs
 	VARVE_MOOSEFS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestExportsAsMooseFS$$' ./test/system
 
-# Moves a real MooseFS 3, whose packages must be installed, while it changes and the importer is killed; as root.
+# Moves a real MooseFS while it changes and the importer is killed; as root. It is the one that is installed, or the one
+# whose programs are in the directory MOOSEFS. RUN selects tests.
 .PHONY: test-import
 test-import: needs build
-	VARVE_MOOSEFS=1 VARVE_PROGRAM=$(abspath $(BIN)) unshare --net --pid --mount-proc --kill-child sh -c \
-	  'ip link set lo up && ip address add 10.77.0.1/24 dev lo && $(GOTEST) -count=1 -timeout 0 ./test/moosefs'
+	PATH=$(if $(MOOSEFS),$(abspath $(MOOSEFS)):)$$PATH VARVE_MOOSEFS=1 VARVE_PROGRAM=$(abspath $(BIN)) unshare --net --pid --mount-proc --kill-child sh -c \
+	  'ip link set lo up && ip address add 10.77.0.1/24 dev lo && $(GOTEST) -count=1 -timeout 0 -run "$(RUN)" ./test/moosefs'
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".

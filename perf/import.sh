@@ -1,5 +1,5 @@
 #!/bin/bash
-# 'varve import run' beside 'rsync -aHAXS' from a MooseFS 3 to a Varve, in a private network; as root. Only the import
+# 'varve import run' beside 'rsync -aHAXS' from the MooseFS in the PATH to a Varve, in a private network; as root. Only the import
 # waits until all is durable. Prints tables. An empty setting leaves its rows out.
 # usage: [TREE=GOROOT/src] [LARGE_MIB=2048] [FILES=200000] [CHANGES=100] [MEMORY='200000 1000000'] perf/import.sh VARVE
 set -euo pipefail
@@ -38,7 +38,8 @@ done
 # save has the master write an image, as it does each hour.
 save() {
   mfsmaster -c master.cfg restart >log 2>&1
-  until [ "$(mfscli -H 10.77.0.1 -SCS -p | grep -c 3.0.)" = 3 ] && ls mfs from >log; do sleep 0.5; done
+  local room=$(($(stat -f -c '(%b - %f + %a) * %S' .) * 5 / 2)) # all three chunkservers have this disk
+  until ls mfs from >log && (($(stat -f -c '%b * %S' mfs) > room)); do sleep 0.5; done
 }
 
 busy() { cat /proc/[0-9]*/stat 2>/dev/null | awk '{ sub(/.*\) /, ""); sum += $12 + $13 + $14 + $15 } END { print sum * 10 }' || true; }
@@ -51,7 +52,8 @@ timed() {
   ms=$(((${EPOCHREALTIME/[.,]/} - begin) / 1000)) cpu=$(($(busy) - before)) kib=$(<peak)
 }
 
-pass() { timed "$varve" import run --config state/client.toml --state passes --metadata master --from "from/$1" "varve/$1"; }
+# pass NAME [VERB [FLAG...]]
+pass() { timed "$varve" import "${2:-run}" --config state/client.toml --state passes --metadata master --from "from/$1" "varve/$1" "${@:3}"; }
 
 # race NAME TITLE: prints a row. The file 'copied' lists what rsync has copied; the import must have the same.
 race() {
@@ -95,16 +97,21 @@ if [ -n "$FILES" ]; then
   done
   race many "$CHANGES changes among them"
   [ "$(wc -l <copied)" = "$CHANGES" ] || { echo "rsync has copied $(wc -l <copied) files"; exit 1; }
+  grow asked 20000
+  pass asked
+  echo "| the first pass of 20000 files that are newer than the image | $ms | | | $cpu | |"
+  pass many finish --quiet 0s
+  echo "| the last pass of the $FILES files, and the end | $ms | | | $cpu | |"
 fi
 
 # The first pass and a later one count. MooseFS's master is measured after a start.
 [ -z "$MEMORY" ] || printf '\n| files | peak memory of a pass, MiB | its time, ms | memory of the master of MooseFS, MiB |\n|---|---|---|---|\n'
 for files in $MEMORY; do
-  grow many "$files"
+  grow growing "$files"
   save
-  pass many
+  pass growing
   first=$kib
-  pass many
+  pass growing
   master=$(ps -o rss= -C mfsmaster | sort -n | tail -1) # the other one writes the changelog
   echo "| $files | $(((first > kib ? first : kib) / 1024)) | $ms | $((master / 1024)) |"
 done

@@ -3,6 +3,8 @@ package moosefs
 import (
 	"encoding/binary"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,13 +17,16 @@ import (
 // address is that of the servers: MooseFS refuses 127.0.0.1.
 const address = "10.77.0.1"
 
-// cluster is a MooseFS with two chunkservers.
+// cluster is a MooseFS with two chunkservers, unless a test adds some.
 type cluster struct {
 	*testing.T
 	dir         string
 	metadata    string
 	users, meta string // mount points
 	from        string // the importer's own, read-only
+	plain       string // of users under an export without admin, and with ignoregid
+	is4         bool
+	servers     []string
 }
 
 func ok(t testing.TB, err error) {
@@ -63,28 +68,34 @@ func startMooseFS(t *testing.T, settings ...string) *cluster {
 	}
 	dir := scratch(t)
 	c := &cluster{T: t, dir: dir, metadata: dir + "/master", users: dir + "/users", meta: dir + "/meta", from: dir + "/from"}
-	for _, d := range []string{c.metadata, c.users, c.meta, c.from} {
-		ok(t, os.Mkdir(d, 0o755))
-	}
+	c.plain, c.is4 = dir+"/plain", strings.Contains(must(t, "mfsmaster", "-v"), "version: 4.")
+	ok(t, os.Mkdir(c.metadata, 0o755))
 	c.write("master/metadata.mfs", "MFSM NEW")
-	c.write("exports", "* / rw,alldirs,admin,maproot=0:0\n* . rw\n")
+	c.write("exports", "* / rw,alldirs,admin,maproot=0:0\n* . rw\n* / rw,alldirs,ignoregid,maproot=0:0,password=plain\n"+
+		"* / rw,alldirs,maproot=0:0,mapall=7:7,password=mapall\n")
 	c.configure("master", append(settings, "EXPORTS_FILENAME = "+dir+"/exports", "MATOML_LISTEN_HOST = "+address,
 		"MATOCS_LISTEN_HOST = "+address, "MATOCL_LISTEN_HOST = "+address, "INODE_REUSE_DELAY = 300")...)
 	c.daemon("master", "start")
 	t.Cleanup(func() { c.daemon("master", "stop") })
-	for i, name := range []string{"cs1", "cs2"} {
-		ok(t, os.MkdirAll(dir+"/"+name+"/hdd", 0o755))
-		c.write(name+".disks", dir+"/"+name+"/hdd\n")
-		c.configure(name, "HDD_CONF_FILENAME = "+dir+"/"+name+".disks", "MASTER_HOST = "+address, "CSSERV_LISTEN_HOST = "+address,
-			fmt.Sprint("CSSERV_LISTEN_PORT = ", 9501+i), "MASTER_RECONNECTION_DELAY = 1")
-		c.daemon(name, "start")
-		t.Cleanup(func() { c.daemon(name, "stop") })
-	}
+	c.addServer()
+	c.addServer()
 	c.mount(c.users, "-o", "mfsioretries=3")
+	c.mount(c.plain, "-o", "mfsioretries=3,mfspassword=plain")
 	c.mount(c.meta, "-m", "-o", "mfsflattrash")
 	c.mount(c.from, "-o", "ro,mfserroronlostchunk")
 	c.awaitServers()
 	return c
+}
+
+func (c *cluster) addServer() {
+	name := fmt.Sprint("cs", len(c.servers)+1)
+	c.servers = append(c.servers, name)
+	ok(c, os.MkdirAll(c.dir+"/"+name+"/hdd", 0o755))
+	c.write(name+".disks", c.dir+"/"+name+"/hdd\n")
+	c.configure(name, "HDD_CONF_FILENAME = "+c.dir+"/"+name+".disks", "MASTER_HOST = "+address, "CSSERV_LISTEN_HOST = "+address,
+		fmt.Sprint("CSSERV_LISTEN_PORT = ", 9500+len(c.servers)), "MASTER_RECONNECTION_DELAY = 1")
+	c.daemon(name, "start")
+	c.Cleanup(func() { c.daemon(name, "stop") })
 }
 
 func (c *cluster) write(name, text string) { ok(c, os.WriteFile(c.dir+"/"+name, []byte(text), 0o644)) }
@@ -103,15 +114,51 @@ func (c *cluster) daemon(name, verb string) {
 }
 
 func (c *cluster) mount(dir string, options ...string) {
+	ok(c, os.MkdirAll(dir, 0o755))
 	must(c, append([]string{"mfsmount", dir, "-H", address, "-o", "mfsnice=0"}, options...)...)
 	c.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 }
 
+// onDoomedMount kills the mount right after some work, before it has sent the times of its writes.
+func (c *cluster) onDoomedMount(work func(dir string)) {
+	dir, err := os.MkdirTemp(c.dir, "doomed")
+	ok(c, err)
+	mount := exec.Command("mfsmount", dir, "-f", "-H", address, "-o", "mfsnice=0,mfsioretries=3")
+	ok(c, mount.Start())
+	eventually(c, "a mount", func() bool { return exec.Command("test", "-e", dir+"/.params").Run() == nil })
+	work(dir)
+	ok(c, mount.Process.Kill())
+	_ = mount.Wait()
+	ok(c, syscall.Unmount(dir, syscall.MNT_DETACH))
+}
+
+// room is that of the chunkservers, as mfscli asks for it. A mount would show a quota instead.
+func room() uint64 {
+	conn, err := net.Dial("tcp", address+":9421")
+	if err != nil {
+		return 0
+	}
+	defer conn.Close()
+	answer := make([]byte, 44)
+	_, _ = conn.Write([]byte{0, 0, 1, 254, 0, 0, 0, 0}) // else there is no answer
+	_, _ = io.ReadFull(conn, answer)
+	return binary.BigEndian.Uint64(answer[36:])
+}
+
+// awaitServers goes by their room: all have the same disk.
 func (c *cluster) awaitServers() {
 	eventually(c, "the chunkservers", func() bool {
-		var fs syscall.Statfs_t
-		return syscall.Statfs(c.users, &fs) == nil && fs.Bavail > 0 && syscall.Statfs(c.from, &fs) == nil &&
-			strings.Count(must(c, "mfscli", "-H", address, "-SCS", "-p"), "3.0.") == 2
+		var disk, fs syscall.Statfs_t
+		return syscall.Statfs(c.dir, &disk) == nil && syscall.Statfs(c.users, &fs) == nil && syscall.Statfs(c.plain, &fs) == nil &&
+			syscall.Statfs(c.from, &fs) == nil && 2*room() > uint64(2*len(c.servers)-1)*(disk.Blocks-disk.Bfree+disk.Bavail)*uint64(disk.Frsize)
+	})
+}
+
+// loseChangelogs restarts the master without them.
+func (c *cluster) loseChangelogs() {
+	c.restart(func(image string) {
+		c.age(image)
+		must(c, "sh", "-c", "rm "+c.metadata+"/changelog.*")
 	})
 }
 

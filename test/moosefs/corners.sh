@@ -15,19 +15,19 @@ for flag in undeletable appendonly immutable; do
   mfsmakesnapshot -o src in-$flag; mfsmakesnapshot src/d in-$flag
   mkdir over-$flag; tree over-$flag/src; mfsseteattr -r -f $flag over-$flag/src/[cdfp]; mfsmakesnapshot -o src over-$flag
   tree own-$flag && mfsseteattr -r -f $flag own-$flag/d && mfsmakesnapshot own-$flag copy-$flag
-  mfssetgoal -r 1 own-$flag; mfssettrashtime -r 0 own-$flag; mfssetarchive own-$flag; mfsclrarchive own-$flag
+  mfssetsclass -r 1 own-$flag; mfssettrashtime -r 0 own-$flag; mfssetarchive own-$flag; mfsclrarchive own-$flag
 done
 n=0
 for as in "" user; do
   for mode in "" -c -p; do
     n=$((n + 1)); mkdir -m 2777 into$n over$n again$n; chgrp 9 into$n; setfacl -d -m u:9:rw into$n
-    mfsseteattr -f nodatacache into$n; mfssetgoal 1 into$n
+    mfsseteattr -f nodatacache into$n; mfssetsclass 1 into$n
     $as mfsmakesnapshot $mode src into$n
-    tree over$n/src; chmod -R go+w over$n/src; touch -h -d @1000 over$n/src/* over$n/src; mfssetgoal -r 1 over$n
+    tree over$n/src; chmod -R go+w over$n/src; touch -h -d @1000 over$n/src/* over$n/src; mfssetsclass -r 1 over$n
     setfattr -n user.b -v b over$n/src/f over$n/src/d; setfacl -m g:5:r over$n/src/d; mfsseteattr -r -f noattrcache over$n
     ln -sfn other over$n/src/l; rm over$n/src/c; mknod over$n/src/c c 4001 1
     $as mfsmakesnapshot -o $mode src over$n
-    mfsmakesnapshot src again$n; chmod -R a+rwx again$n/src; setfattr -n user.c -v c again$n/src/f; mfssetgoal -r 1 again$n
+    mfsmakesnapshot src again$n; chmod -R a+rwx again$n/src; setfattr -n user.c -v c again$n/src/f; mfssetsclass -r 1 again$n
     $as mfsmakesnapshot -o $mode src again$n
     mfsmakesnapshot src gone$n; chmod 755 gone$n/d; $as mfsrmsnapshot -f gone$n
   done
@@ -41,7 +41,7 @@ mkdir -m 777 closed
 for mode in 744 711 700 766 733; do
   tree closed/$mode; chmod $mode closed/$mode/d closed/$mode/p closed/$mode/f
 done
-user mfsmakesnapshot closed seen; user mfsmakesnapshot -o closed/744 closed/711 seen/; user mfssetgoal -r 1 closed
+user mfsmakesnapshot closed seen; user mfsmakesnapshot -o closed/744 closed/711 seen/; user mfssetsclass -r 1 closed
 mfsmakesnapshot closed unseen; user mfsrmsnapshot -f unseen
 mfsmakesnapshot src changed
 chmod 600 changed/f; setfattr -n user.x changed/d/g; truncate -s 1 changed/d/h; mv changed/l changed/m; ln changed/p changed/q

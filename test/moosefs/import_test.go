@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,10 +25,11 @@ import (
 type varve struct {
 	*cluster
 	program, home, mount string
+	source               string // a mount point
 }
 
 func startVarve(c *cluster) *varve {
-	v := &varve{cluster: c, program: os.Getenv("VARVE_PROGRAM"), home: c.dir + "/varve", mount: c.dir + "/varve.mount"}
+	v := &varve{cluster: c, program: os.Getenv("VARVE_PROGRAM"), home: c.dir + "/varve", mount: c.dir + "/varve.mount", source: c.from}
 	up := exec.Command(v.program, "up", "--dir", v.home, "--mount", v.mount)
 	up.Env = append(os.Environ(), "VARVE_CHUNKD_SEGMENT_SIZE=4MiB")
 	ok(c, up.Start())
@@ -46,7 +46,7 @@ func (v *varve) pass(limit time.Duration, verb, dir string, more ...string) (out
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	b, err := exec.CommandContext(ctx, v.program, slices.Concat([]string{"import", verb, "--config", v.home + "/client.toml",
-		"--state", v.dir + "/state", "--metadata", v.metadata, "--from", v.from + dir, v.mount + dir}, more)...).CombinedOutput()
+		"--state", v.dir + "/state", "--metadata", v.metadata, "--from", v.source + dir, v.mount + dir}, more)...).CombinedOutput()
 	v.Logf("%s: %v\n%s", verb, err, b)
 	if err != nil && ctx.Err() != nil {
 		err = ctx.Err()
@@ -70,17 +70,17 @@ func (v *varve) refuses(want, verb, dir string, more ...string) {
 	}
 }
 
-// TestImport moves all of a MooseFS, and a directory, while users change them. Between two of the passes the master
-// restarts, and the changelogs are lost.
+// TestImport moves all of a MooseFS, and a directory, while users change them. Mounts die as they write. Between two
+// of the passes the master restarts; for all of MooseFS or for the directory, by the seed, the changelogs are then lost.
 func TestImport(t *testing.T) {
 	for seed := range seeds.Of(t, 1) {
 		t.Run(fmt.Sprint("all/", seed), func(t *testing.T) { move(t, seed, "") })
-		t.Run(fmt.Sprint("part/", seed), func(t *testing.T) { move(t, seed+1000, "/part") })
+		t.Run(fmt.Sprint("part/", seed), func(t *testing.T) { move(t, seed+1001, "/part") })
 	}
 }
 
 func move(t *testing.T, seed uint64, dir string) {
-	c := startMooseFS(t)
+	c := startMooseFS(t, "CHANGELOG_SAVE_MODE = 1")
 	v, r := startVarve(c), rand.New(rand.NewPCG(seed, 1))
 	defer func() {
 		if keep := os.Getenv("VARVE_KEEP"); t.Failed() && keep != "" {
@@ -109,20 +109,22 @@ func move(t *testing.T, seed uint64, dir string) {
 			_, err := v.killedPass(r, "run", dir)
 			ok(t, err)
 		})
-		if u.run(100); round == 1 {
-			c.restart(func(image string) {
-				c.age(image)
-				must(t, "sh", "-c", "rm "+c.metadata+"/changelog.*")
-			})
+		u.run(100)
+		if u.writeAndDie(); round == 2 && seed%2 == 0 {
+			c.loseChangelogs()
+		} else if round == 2 {
+			c.restart(c.age)
 		}
 	}
 	busy(func() { v.refuses(c.users, "finish", dir, "--quiet", "3s") })
 	time.Sleep(3 * time.Second) // until the mount has sent its last times
-	if out, err := v.killedPass(r, "finish", dir, "--quiet", "1s"); err != nil && !strings.Contains(out, "import is finished") {
+	out, err := v.killedPass(r, "finish", dir, "--quiet", "1s")
+	for end := time.Now().Add(3 * time.Minute); strings.Contains(out, "has died while it wrote") && time.Now().Before(end); {
+		out, err = v.pass(time.Minute, "finish", dir, "--quiet", "10s")
+	}
+	if err != nil && !strings.Contains(out, "import is finished") {
 		t.Fatal(err)
 	}
-	must(t, "umount", c.from) // a mount shows the bytes that it has read of a file that was cut and extended since
-	c.mount(c.from, "-o", "ro")
 	v.wantSame(dir)
 	t.Log(must(t, v.program, "import", "verify", "--from", c.from+dir, v.mount+dir))
 	v.refuses("no pass may follow", "run", dir)
@@ -131,8 +133,15 @@ func move(t *testing.T, seed uint64, dir string) {
 	}
 }
 
+// remount is due since a mount shows the bytes that it has read of a file that was cut and extended since.
+func (v *varve) remount() {
+	must(v, "umount", v.from)
+	v.cluster.mount(v.from, "-o", "ro,mfserroronlostchunk")
+}
+
 // wantSame asks the programs of the system, and the tools of either side.
 func (v *varve) wantSame(dir string) {
+	v.remount()
 	var all, objects, dirs []string
 	ok(v, fs.WalkDir(rawFS(v.from+dir), ".", func(path string, d fs.DirEntry, err error) error {
 		if all = append(all, "./"+path); err == nil && d.IsDir() {
@@ -174,11 +183,10 @@ func (v *varve) wantSame(dir string) {
 	same(whole, slices.DeleteFunc(slices.Clone(all), func(p string) bool { return slices.Contains(dirs, p) }), "stat", "-c", "%n %s %Z")
 	same(strings.NewReplacer("default:mask::rwx\n", "").Replace, objects, "getfacl", "-n") // MooseFS shows that for none, too
 	same(whole, all, "getfattr", "-h", "-d", "-e", "hex", "-m", `^(user|trusted|security)\.`)
-	same(whole, objects, "mfsgetsclass")
-	same(whole, objects, "mfsgettrashtime")
+	same(strings.NewReplacer("'", "").Replace, objects, "mfsgetsclass") // MooseFS 4 has no quotes
+	same(strings.NewReplacer("mfsgettrashtime is deprecated, use mfsgettrashretention instead\n", "").Replace, objects, "mfsgettrashtime")
 	same(whole, objects, "mfsgeteattr")
-	usage := regexp.MustCompile(`(?m)^( \w+ *)\|[^|\n]*`) // is counted otherwise
-	same(func(s string) string { return usage.ReplaceAllString(s, "$1") }, dirs, "mfsgetquota", "-n")
+	same(limits, dirs, "mfsgetquota", "-n")
 	var length, stored int64
 	for _, path := range objects {
 		var st syscall.Stat_t
@@ -190,6 +198,21 @@ func (v *varve) wantSame(dir string) {
 		}
 	}
 	v.Logf("compared %d names; the files have %d bytes, and take %d", len(all), length, stored)
+}
+
+// limits leaves out the usage, which is counted otherwise, and what only MooseFS 4 prints. That rounds the grace period.
+func limits(quotas string) (text string) {
+	for line := range strings.Lines(quotas) {
+		switch cells := strings.Split(strings.Join(strings.Fields(line), ""), "|"); {
+		case strings.Contains(line, "grace period"):
+			text += fmt.Sprintln(strings.Contains(line, "default"), strings.Contains(line, "1000 s") || strings.Contains(line, "16.7m"))
+		case len(cells) == 5:
+			text += fmt.Sprintln(cells[0], cells[2], cells[3])
+		case len(cells) == 7 && cells[0] != "":
+			text += fmt.Sprintln(cells[0], cells[2], cells[4])
+		}
+	}
+	return text
 }
 
 func plain(r rune) rune {
@@ -218,7 +241,7 @@ func TestLostChunk(t *testing.T) {
 	c := startMooseFS(t)
 	v := startVarve(c)
 	must(t, "sh", "-c", "cd "+c.users+"; echo lost > lost; echo fine > fine")
-	for _, name := range []string{"cs1", "cs2"} {
+	for _, name := range c.servers {
 		c.daemon(name, "stop")
 		must(t, "find", c.dir+"/"+name, "(", "-name", "chunk_0000000000000001_*", "-o", "-name", ".chunkdb", ")", "-delete")
 		c.daemon(name, "start")

@@ -8,7 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -27,6 +29,7 @@ const (
 // users change a tree at random. Many of their calls fail, which is all the same.
 type users struct {
 	*rand.Rand
+	cluster          *cluster
 	root, meta       string
 	dirs, files, all []string
 	held             *os.File
@@ -34,10 +37,24 @@ type users struct {
 }
 
 func newUsers(c *cluster, root string, seed uint64) *users {
-	for _, class := range []string{"-C 2 -K A+B,* -A 1 -d 7 -m l cold", "-K 2 -a 1 guarded", "1 scratch"} {
-		must(c, append([]string{"mfsscadmin", c.users, "create"}, strings.Fields(class)...)...)
+	for _, class := range []string{"-C 2 -K A+B,* -A 1 -d 7 -m l cold", "-K 2 -a 1 guarded", "-K 1 scratch"} {
+		c.makeClass(class)
 	}
-	return &users{Rand: rand.New(rand.NewPCG(seed, 0)), root: root, meta: c.meta}
+	if c.is4 {
+		for _, class := range []string{"-K 1 1", "-K 2 2", "-K 3 3", "-K ~A&(B|C),*/[IP]:l -A @8+1,A -T @4+1 -t 2d -o ma -d 36h -s 1M odd"} {
+			c.makeClass(class)
+		}
+		must(c, "mfscreatepattern", "-M", c.users, "-n", "h", "-c", "scratch", "-t", "2h", "-f", "+nodatacache")
+	}
+	return &users{Rand: rand.New(rand.NewPCG(seed, 0)), cluster: c, root: root, meta: c.meta}
+}
+
+func (c *cluster) makeClass(options string) {
+	command := []string{"mfsscadmin", c.users, "create"}
+	if c.is4 {
+		command = []string{"mfscreatesclass", "-M", c.users}
+	}
+	must(c, append(command, strings.Fields(options)...)...)
 }
 
 func pick[T any](u *users, from ...T) (none T) {
@@ -73,14 +90,47 @@ func (u *users) run(steps int) {
 		if len(u.all) > maxNames && i%3 == 0 {
 			_ = os.RemoveAll(pick(u, u.all...))
 		}
-		pick(u, u.makeName, u.makeName, u.makeName, u.changeName, u.changeData, u.changeData, u.changeAttr, u.useTool, u.useTool)()
+		if step := pick(u, u.makeName, u.makeName, u.makeName, u.changeName, u.changeData, u.changeData, u.changeAttr, nil, nil); step == nil {
+			u.useTool()
+		} else if u.IntN(4) == 0 {
+			asUser(pick(u, 7, 8), step)
+		} else {
+			step()
+		}
 	}
 	_ = u.held.Close()
+}
+
+// asUser does some work in a thread that ends with it.
+func asUser(id int, work func()) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() {
+		runtime.LockOSThread()
+		_, _ = unix.Setfsgid(id), unix.Setfsuid(id) // they cannot fail for root
+		work()
+	})
+}
+
+// writeAndDie overwrites some files, which keep their times.
+func (u *users) writeAndDie() {
+	u.look()
+	u.cluster.onDoomedMount(func(dir string) {
+		for range 5 {
+			if f, info := u.open(dir + strings.TrimPrefix(u.file(), u.cluster.users)); f != nil {
+				b := u.bytes()
+				_, _ = f.WriteAt(b[:min(int64(len(b)), info.Size())], 0)
+				_ = f.Sync()
+				u.cluster.Cleanup(func() { f.Close() })
+			}
+		}
+	})
 }
 
 // corners does what chance would seldom do.
 func (u *users) corners(t *testing.T) {
 	dir := u.root + "/corners"
+	must(t, "mfsdelquota", "-a", u.root)
 	must(t, "mfsdeleattr", "-f", "immutable", u.root)
 	ok(t, os.Mkdir(dir, 0o777))
 	cmd := exec.Command("sh")
@@ -127,7 +177,8 @@ func (u *users) changeName() {
 	case 0, 1, 2:
 		_ = syscall.Rename(pick(u, u.all...), u.name())
 	case 3:
-		_ = syscall.Rename(pick(u, u.all...), pick(u, u.all...))
+		how := pick[uint](u, 0, 0, unix.RENAME_EXCHANGE, unix.RENAME_NOREPLACE)
+		_ = unix.Renameat2(unix.AT_FDCWD, pick(u, u.all...), unix.AT_FDCWD, pick(u, u.all...), how)
 	case 4, 5:
 		_ = os.Remove(pick(u, u.all...))
 	case 6:
@@ -194,7 +245,7 @@ func (u *users) changeAttr() {
 	case 1:
 		_ = os.Lchown(path, pick(u, 0, 7, 7, 8, 1<<31+5), pick(u, 0, 7, 9))
 	case 2:
-		_ = unix.Lutimes(path, []unix.Timeval{{Sec: u.Int64N(1 << 30)}, {Sec: u.Int64N(1 << 31)}})
+		_ = unix.Lutimes(path, []unix.Timeval{{Sec: u.Int64N(1 << 30)}, {Sec: pick(u, u.Int64N(1<<31), 1<<31+5)}})
 	case 3, 4:
 		value := u.bytes()
 		_ = unix.Lsetxattr(path, pick(u, "user.a", "user.\xff,", "trusted.t", "security.s"), value[:min(len(value), 300)], 0)
@@ -209,7 +260,11 @@ func (u *users) useTool() {
 	deep := pick(u, "", "", "-r ")
 	switch u.IntN(20) {
 	case 0:
-		u.tool("mfssetgoal", deep+pick(u, "1", "2", "3", "2+", "2-"), u.object())
+		if u.cluster.is4 {
+			u.tool("mfssetsclass", deep+pick(u, "1", "2", "3CP", "EC4+1", "odd"), u.object())
+		} else {
+			u.tool("mfssetgoal", deep+pick(u, "1", "2", "3", "2+", "2-"), u.object())
+		}
 	case 1:
 		u.tool("mfssetsclass", deep+pick(u, "cold", "guarded", "scratch"), u.object())
 	case 2:
@@ -224,6 +279,7 @@ func (u *users) useTool() {
 		u.tool("mfsdeleattr", "-r -f undeletable -f appendonly -f immutable -f "+pick(u, "noowner", "snapshot"), u.object())
 	case 7:
 		u.tool("mfssetquota", pick(u, "-i 100000 -I 200000", "-l 1T -S 3T", "-L 5T -s 2T -r 7T -R 9T -p 1000"), pick(u, u.dirs...))
+		u.tool("mfssetquota", pick(u, "-I 12", "-L 65M", "-S 2M"), pick(u, u.dirs[1:]...)) // which refuse some calls
 	case 8:
 		u.tool(pick(u, "mfsdelquota -a", "mfsdelquota -i", "mfssetarchive", "mfsclrarchive"), "", u.object())
 	case 9:
@@ -252,9 +308,14 @@ func (u *users) snapshot() {
 	}
 }
 
-// tool runs one as root, or as another user.
+// tool runs one as root or as another user, under either export.
 func (u *users) tool(name, options string, paths ...string) {
 	args := append(strings.Fields(name+" "+options), paths...)
+	if u.IntN(3) == 0 {
+		for i := range args {
+			args[i] = strings.Replace(args[i], u.cluster.users, u.cluster.plain, 1)
+		}
+	}
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir = u.root
 	if u.IntN(4) == 0 {

@@ -16,13 +16,18 @@ import (
 // before has the entries 1 d, 2 f and 3 d/g. The inode 3 is f, with the chunks 1 and 2, and 4 is g, with chunk 3.
 var before = []string{
 	"CREATE(1,d,2,511,18,0,0,0):2", "CREATE(1,f,1,438,18,0,0,0):3", "WRITE(3,0,1,0):1", "WRITE(3,1,1,0):2", "LENGTH(3,67108870,1)",
-	"CREATE(2,g,1,438,18,0,0,0):4", "WRITE(4,0,1,0):3", "LENGTH(4,5,1)", "SETTRASHTIME(2,0,0,4):2,0,0",
+	"CREATE(2,g,1,438,18,0,0,0):4", "WRITE(4,0,1,0):3", "LENGTH(4,5,1)", "SETTRASHTIME(2,0,0,0):1,0,0",
+	"SETTRASHTIME(4,0,0,0):1,0,0",
 	"UNLOCK(1)", "UNLOCK(2)", "UNLOCK(3)",
 }
 
 func manifestOf(t *testing.T, w manifest.Writes, operations []string) *manifest.Manifest {
+	return write(t, w, recorded.Tree(operations...))
+}
+
+func write(t *testing.T, w manifest.Writes, tree *metadata.Tree) *manifest.Manifest {
 	var b bytes.Buffer
-	if err := manifest.Write(&b, recorded.Tree(operations...), metadata.Root, manifest.Header{Writes: w}); err != nil {
+	if err := manifest.Write(&b, tree, metadata.Root, manifest.Header{Writes: w}); err != nil {
 		t.Fatal(err)
 	}
 	m, err := manifest.Open(b.Bytes())
@@ -77,11 +82,12 @@ func TestLaterPass(t *testing.T) {
 	const hidden = "ATTR(3,420,0,0,1001,1004,0,0)" // only the ctime of f moves
 	for name, c := range map[string]struct {
 		operations []string
+		read       bool
 		writes     manifest.Writes
 		flaws      flaws
 		want       string
 	}{
-		"a read":    {operations: []string{"ACCESS(2)", "AMTIME(3,2000,1004,1004)"}},
+		"a read":    {read: true},
 		"a chmod":   {operations: []string{hidden}, want: "set 2"},
 		"a write":   {writes: manifest.Writes{Chunks: []metadata.ChunkID{2}}, want: "chunk 2.1, set 2"},
 		"a gap":     {operations: []string{hidden}, writes: manifest.Writes{Gap: true}, want: "truncate 2 to 0, chunk 2.0, chunk 2.1, set 2"},
@@ -100,7 +106,11 @@ func TestLaterPass(t *testing.T) {
 		},
 		"by another kind": {operations: []string{"UNLINK(2,g):4", "SYMLINK(2,g,x,0,0):4"}, want: "remove g, make 7 g, set 1, set 7"},
 	} {
-		old, new := manifestOf(t, manifest.Writes{}, before), manifestOf(t, c.writes, slices.Concat(before, c.operations))
+		tree := recorded.Tree(slices.Concat(before, c.operations)...)
+		if c.read {
+			tree.SetAtime(3, 2000)
+		}
+		old, new := manifestOf(t, manifest.Writes{}, before), write(t, c.writes, tree)
 		if got := text(Pass{old, c.flaws, nil}, Pass{new, NoFlaws{}, nil}); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}

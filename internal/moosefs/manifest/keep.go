@@ -39,10 +39,10 @@ func KindOf(k metadata.Kind) inode.Kind { return kinds[k] }
 // ClassOf renames a class that is called as a number, unless it is that goal: in Varve those never change.
 func ClassOf(c metadata.Class) Class {
 	switch {
-	case c.IsGoal():
+	case c.IsGoal:
 		return Class{Name: c.Name}
 	case strings.Trim(c.Name, "0123456789") == "":
-		return Class{"mfs-" + c.Name, c.Definition()}
+		return Class{"mfs-" + c.Name, c.Definition}
 	}
-	return Class{c.Name, c.Definition()}
+	return Class{c.Name, c.Definition}
 }

@@ -1,5 +1,5 @@
 // Package manifest stores the tree that one pass of an import sends, so that the pass can be resumed and the next one
-// can find what has changed. Packages diff and transfer call it. It is pure, and a Manifest never changes.
+// can find what has changed. Packages diff, refresh and transfer call it. It is pure, and a Manifest never changes.
 //
 // A manifest is read in place, from a mapped file. Integers are little-endian.
 //
@@ -45,6 +45,10 @@ var (
 type Header struct {
 	Snap   delta.Snap `json:"snapshot"` // that the pass ends with
 	Writes Writes     `json:"writes"`
+	// Asked says that the entries are what the master has shown. Version 0.5.0 derived them from the changelog.
+	Asked bool `json:"asked,omitempty"`
+	// Tracked says that each write since the bytes were copied or compared had its line in the changelog.
+	Tracked bool `json:"tracked,omitempty"`
 
 	Cluster  uint64                          `json:"cluster"`
 	Version  uint64                          `json:"version"`
@@ -190,6 +194,28 @@ func (m *Manifest) Lookup(dir Index, name []byte) metadata.Ino {
 		return 0
 	}
 	return m.Entry(Index(i)).Ino
+}
+
+// Inode returns one by its first entry. It lacks the count of links.
+func (m *Manifest) Inode(i Index) *metadata.Inode {
+	e := m.Entry(i)
+	in := &metadata.Inode{
+		Attr: e.Attr, Rdev: e.Rdev, Target: string(e.Target), Xattrs: metadata.ParseXattrs(string(e.Xattrs)), Quota: m.Quotas[e.Ino],
+	}
+	for index := range e.Chunks() {
+		in.Chunks = append(in.Chunks, e.Chunk(index))
+	}
+	return in
+}
+
+// Names lists a directory, without what it shows of the inodes.
+func (m *Manifest) Names(dir Index) (names []metadata.Name) {
+	first := sort.Search(int(m.Len()), func(i int) bool { return i > 0 && m.Entry(Index(i)).Parent >= dir })
+	for i := Index(first); i < m.Len() && m.Entry(i).Parent == dir; i++ {
+		e := m.Entry(i)
+		names = append(names, metadata.Name{Name: e.Name, Ino: e.Ino})
+	}
+	return names
 }
 
 // Path returns the names that lead from the top directory to an entry.

@@ -31,9 +31,8 @@ type acl struct {
 
 func (a *acl) isPlain() bool { return a.mask == noPerm && a.named == "" }
 
-func (t *Tree) aclOf(n *node, which aclType) (acl, bool) {
-	s := t.texts.get(n.acls[which])
-	if s == "" {
+func parseACL(s string) (acl, bool) {
+	if len(s) < aclHeader {
 		return acl{}, false
 	}
 	u16 := func(i int) uint16 { return uint16(s[2*i])<<8 | uint16(s[2*i+1]) }
@@ -51,7 +50,7 @@ func (t *Tree) setACL(n *node, which aclType, a *acl) {
 // Mode is the mode that a mount shows. With an access ACL, that has the rights, and Attr.Mode may be out of date.
 func (t *Tree) Mode(ino Ino) uint16 {
 	n := t.node(ino)
-	a, has := t.aclOf(n, accessACL)
+	a, has := parseACL(t.texts.get(n.acls[accessACL]))
 	if !has {
 		return n.Mode
 	}
@@ -110,16 +109,24 @@ func (t *Tree) storeXattrs(n *node, list []Xattr) {
 	n.xattrs = t.texts.put(AppendXattrs(nil, list))
 }
 
-// Xattrs lists the extended attributes as Linux shows them, with the ACLs. MooseFS also stores ACLs for symbolic links,
-// which no call can reach.
+// Xattrs lists the extended attributes as Linux shows them: by their names, and then the ACLs.
 func (t *Tree) Xattrs(ino Ino) []Xattr {
 	n := t.node(ino)
 	list := t.storedXattrs(n)
-	if a, has := t.aclOf(n, accessACL); has && n.Kind != Symlink && !a.isPlain() {
-		list = append(list, Xattr{inode.XattrAccess, a.linux()})
+	for which, stored := range n.acls {
+		list = AppendACL(list, n.Kind, aclType(which) == defaultACL, t.texts.get(stored))
 	}
-	if a, has := t.aclOf(n, defaultACL); has && n.Kind == Dir {
-		list = append(list, Xattr{inode.XattrDefault, a.linux()})
+	return list
+}
+
+// AppendACL appends a list, which is in MooseFS's form, if Linux shows it. MooseFS also stores ACLs for symbolic links,
+// which no call can reach.
+func AppendACL(list []Xattr, of Kind, isDefault bool, stored string) []Xattr {
+	switch a, has := parseACL(stored); {
+	case has && isDefault && of == Dir:
+		return append(list, Xattr{inode.XattrDefault, a.linux()})
+	case has && !isDefault && of != Symlink && !a.isPlain():
+		return append(list, Xattr{inode.XattrAccess, a.linux()})
 	}
 	return list
 }

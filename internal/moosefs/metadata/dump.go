@@ -12,13 +12,15 @@ var kindNames = [...]string{"none", "file", "directory", "symlink", "fifo", "blo
 
 func (k Kind) String() string { return kindNames[k] }
 
-// Dump writes all that an import depends on, one line for each thing. An image and its changelog give the same text as
-// the next image.
+// Dump writes all that an import depends on, one line for each thing.
 func (t *Tree) Dump(to io.Writer) error {
 	w := bufio.NewWriter(to)
 	fmt.Fprintf(w, "cluster %016X version %d\n", t.Cluster, t.Version)
 	for _, id := range slices.Sorted(maps.Keys(t.Classes)) {
-		fmt.Fprintf(w, "class %d %q : %s\n", id, t.Classes[id].Name, t.Classes[id].Definition())
+		fmt.Fprintf(w, "class %d %q : %s\n", id, t.Classes[id].Name, t.Classes[id].Definition)
+	}
+	for _, glob := range t.Globs() {
+		fmt.Fprintf(w, "pattern %q\n", glob)
 	}
 	for page, nodes := range t.nodes.pages {
 		for i := 0; nodes != nil && i < len(nodes); i++ {
@@ -46,7 +48,7 @@ func (t *Tree) dumpInode(w io.Writer, ino Ino) {
 		fmt.Fprintf(w, " device %#x", t.Rdev(ino))
 	}
 	if n.Kind == Trashed {
-		fmt.Fprintf(w, " path %q", t.removed[ino%trashBuckets][ino])
+		fmt.Fprintf(w, " path %q", t.Trash[ino])
 	}
 	fmt.Fprintln(w)
 	if q, has := t.Quotas[ino]; has {

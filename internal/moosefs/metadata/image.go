@@ -11,11 +11,12 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// The errors of ReadImage and Apply wrap one of these, or are those of the reader.
+// The errors of ReadImage and ParseLine wrap one of these, or are those of the reader.
 var (
 	ErrCut     = errors.New("is cut short")
 	ErrDamaged = errors.New("is damaged")
 	ErrUnknown = errors.New("is not known")
+	ErrFork    = errors.New("is not one of MooseFS")
 )
 
 const (
@@ -25,16 +26,27 @@ const (
 	maxField     = 1 << 20 // the longest field, and the size of the buffer
 )
 
-// sections are in the order of the image, and all must be there. Those without a reader are passed over.
+// sections are in the order of the image. All must be there, but PATT only in MooseFS 4. A version without a reader is
+// passed over.
 var sections = []struct {
-	name, version string
-	read          func(*imageReader)
+	name    string
+	readers map[string]func(*imageReader)
 }{
-	{"SESS", "1.5", (*imageReader).sessions}, {"SCLA", "1.6", (*imageReader).classes}, {"NODE", "1.4", (*imageReader).inodes},
-	{"EDGE", "1.1", (*imageReader).directories}, {"FREE", "1.0", (*imageReader).freeInodes}, {"QUOT", "1.1", (*imageReader).quotas},
-	{"XATR", "1.0", (*imageReader).xattrs}, {"PACL", "1.1", (*imageReader).acls}, {"OPEN", "1.0", (*imageReader).openFiles},
-	{"FLCK", "1.0", nil}, {"PLCK", "1.0", nil}, {"CSDB", "1.3", nil}, {"CHNK", "1.1", (*imageReader).chunkLocks},
+	{"SESS", versions{"1.5": (*imageReader).sessions, "1.6": (*imageReader).sessions}},
+	{"SCLA", versions{"1.6": (*imageReader).classes3, "1.<": (*imageReader).classes4}},
+	{"PATT", versions{"1.1": (*imageReader).patterns}},
+	{"NODE", versions{"1.4": (*imageReader).inodes}}, {"EDGE", versions{"1.1": (*imageReader).directories}},
+	{"FREE", versions{"1.0": nil}}, {"QUOT", versions{"1.1": (*imageReader).quotas}},
+	{"XATR", versions{"1.0": (*imageReader).xattrs}}, {"PACL", versions{"1.1": (*imageReader).acls}},
+	{"OPEN", versions{"1.0": (*imageReader).openFiles}},
+	{"FLCK", versions{"1.0": nil}}, {"PLCK", versions{"1.0": nil}}, {"CSDB", versions{"1.3": nil}},
+	{"CHNK", versions{"1.1": (*imageReader).chunks3, "1.2": (*imageReader).chunks4}},
 }
+
+type versions = map[string]func(*imageReader)
+
+// forks are named by the first letters of their images.
+var forks = map[string]string{"LIZM": "LizardFS", "SFSM": "SaunaFS", "SAUM": "SaunaFS"}
 
 // imageReader reads zeros after its first error, and zeros end every list.
 type imageReader struct {
@@ -94,6 +106,8 @@ func (r *imageReader) header() bool {
 	case s == signature:
 		r.Version, r.Cluster = r.u64(), r.u64()
 		return true
+	case forks[s[:4]] != "":
+		r.err = fmt.Errorf("the image %w, but of %s", ErrFork, forks[s[:4]])
 	case s[:5] == signature[:5]:
 		r.err = fmt.Errorf("version %q of the image %w", s[5:], ErrUnknown)
 	default:
@@ -117,19 +131,23 @@ func ReadImage(in io.Reader) (*Tree, error) {
 		return r.Tree, r.err
 	}
 	for _, s := range sections {
+		if next, _ := r.in.Peek(4); s.name == "PATT" && string(next) != s.name {
+			continue
+		}
 		r.section, r.left = "the header of section "+s.name, 16
 		name, size := string(r.bytes(8)), r.u64()
+		read, known := s.readers[name[5:]]
 		switch {
 		case r.err != nil:
 			return nil, r.err
 		case name[:4] != s.name:
 			return nil, fmt.Errorf("an image with section %q in place of %s %w", name, s.name, ErrUnknown)
-		case name[5:] != s.version:
-			return nil, fmt.Errorf("version %q of section %s %w, only %s", name[5:], s.name, ErrUnknown, s.version)
+		case !known:
+			return nil, fmt.Errorf("version %q of section %s %w", name[5:], s.name, ErrUnknown)
 		}
-		if r.section, r.left = "section "+s.name, size; s.read == nil {
+		if r.section, r.left = "section "+s.name, size; read == nil {
 			r.skipRest()
-		} else if s.read(&r); r.left > 0 {
+		} else if read(&r); r.left > 0 {
 			r.damaged("%d bytes follow its end", r.left)
 		}
 	}
@@ -137,19 +155,18 @@ func ReadImage(in io.Reader) (*Tree, error) {
 	if end := string(r.bytes(uint32(r.left))); r.err == nil && end != endMarker {
 		return nil, fmt.Errorf("section %q %w", end[:8], ErrUnknown)
 	}
-	if r.edges.full() || r.chunks.full() {
+	if r.Full() {
 		r.damaged("it has more than 2^32 names or chunks")
 	}
 	return r.Tree, r.err
 }
 
-// makeNew makes what a master begins with.
+// makeNew makes what a master of MooseFS 3 begins with. One of MooseFS 4 differs only in its classes.
 func (t *Tree) makeNew() {
 	for copies := uint8(1); copies <= 9; copies++ {
 		t.Classes[copies] = goalClass(copies)
 	}
-	t.node(Root).Attr = Attr{Kind: Dir, Mode: 0o777, Class: 2, TrashHours: 24}
-	t.take(Root)
+	t.Put(Root, &Inode{Attr: Attr{Kind: Dir, Mode: 0o777, Class: 2, TrashHours: 24}})
 }
 
 const sessionReadOnly = 1
@@ -159,8 +176,7 @@ func (r *imageReader) sessions() {
 	counters := uint32(r.u16())
 	for {
 		id, _, nameBytes := r.u32(), r.u64(), r.u32()
-		s := Session{IP: r.u32()}
-		r.u32()
+		s := Session{IP: r.u32(), Root: Ino(r.u32())}
 		s.ReadOnly = r.u8()&sessionReadOnly != 0
 		r.bytes(32 + 4) // the rules of its export, and since when it is away
 		if r.bytes(2 * 4 * counters); id == 0 {
@@ -171,21 +187,15 @@ func (r *imageReader) sessions() {
 	}
 }
 
-func (r *imageReader) classes() {
-	if n := r.u8(); n != orGroups {
-		r.damaged("labels have %d alternatives", n)
-	}
+func (r *imageReader) patterns() {
 	for {
-		id, nameBytes := r.u16(), r.u8()
-		c := Class{adminOnly: r.u8() != 0, mode: r.u8(), archiveDays: r.u16()}
-		counts := [3]uint8(r.bytes(3))
-		if id == 0 {
+		globBytes, p := r.u8(), Pattern{Uid: r.u32(), Gid: r.u32()}
+		if globBytes == 0 {
 			return
 		}
-		if c.Name = string(r.bytes(uint32(nameBytes))); !c.readLabels(counts, r.u32) || id > 255 {
-			r.damaged("class %d is malformed", id)
-		}
-		r.Classes[uint8(id)] = c
+		r.bytes(7) // what it sets
+		p.Glob = string(r.bytes(uint32(globBytes)))
+		r.Patterns[p] = true
 	}
 }
 
@@ -204,8 +214,7 @@ func (r *imageReader) inodes() {
 			Uid: be.Uint32(b[9:]), Gid: be.Uint32(b[13:]), Atime: be.Uint32(b[17:]), Mtime: be.Uint32(b[21:]),
 			Ctime: be.Uint32(b[25:]), TrashHours: be.Uint16(b[29:]),
 		}
-		r.take(ino)
-		r.Time, count = max(r.Time, n.Ctime), count-1
+		r.highest, r.Time, count = max(r.highest, ino), max(r.Time, n.Ctime), count-1
 		r.content(ino, n)
 	}
 	if count != 0 || r.Attr(Root).Kind != Dir {
@@ -242,10 +251,12 @@ func (r *imageReader) directories() {
 		case child == 0 || r.err != nil:
 			return
 		case parent == 0 && n.Kind >= Trashed:
-			r.setRemoved(child, string(name))
+			if n.Kind == Trashed {
+				r.Trash[child] = string(name)
+			}
 			continue
 		case up.Kind != Dir || up.links == 0 && parent != Root || n.Kind == 0 || n.Kind >= Trashed || child == Root,
-			n.Kind == Dir && n.links > 0, !validName(name), up.ext != 0 && previous.parent != parent:
+			n.Kind == Dir && n.links > 0, !ValidName(name), up.ext != 0 && previous.parent != parent:
 			r.damaged("the name %.80q of inode %d in directory %d does not fit the tree", name, child, parent)
 			return
 		}
@@ -259,14 +270,6 @@ func (r *imageReader) directories() {
 			r.node(child).count = i
 		}
 		previous = r.edges.at(i)
-	}
-}
-
-func (r *imageReader) freeInodes() {
-	for count := r.u32(); count > 0 && r.err == nil; count-- {
-		f := freed{Ino(r.u32()), r.u32()}
-		r.take(f.ino)
-		r.free = append(r.free, f)
 	}
 }
 
@@ -328,16 +331,31 @@ func (r *imageReader) openFiles() {
 	}
 }
 
-func (r *imageReader) chunkLocks() {
+// chunk reads what both versions have of one. more is false at the end of the list.
+func (r *imageReader) chunk() (flags uint8, more bool) {
+	b := r.bytes(17)
+	id, until := ChunkID(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[12:])
+	if r.Archived += uint64(b[16] & 1); until != 0 && id != 0 {
+		r.Locked[id] = until
+	}
+	return b[16], id != 0
+}
+
+func (r *imageReader) chunks3() {
 	r.u64()
-	for {
-		b := r.bytes(17)
-		id, until := ChunkID(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[12:])
-		if id == 0 {
-			return
-		}
-		if r.Archived += uint64(b[16] & 1); until != 0 {
-			r.Locked[id] = until
+	for more := true; more; {
+		_, more = r.chunk()
+	}
+}
+
+func (r *imageReader) chunks4() {
+	r.u64()
+	for more := true; more; {
+		var flags uint8
+		flags, more = r.chunk()
+		classes := uint32(flags>>7)<<8 + uint32(r.u8())
+		if r.bytes(4 * classes); classes > 1 {
+			r.u8()
 		}
 	}
 }

@@ -61,6 +61,17 @@ func (l Line) Edited() Ino {
 // Repairs reports whether the line may set that file back to an older version of a chunk.
 func (l Line) Repairs() bool { return string(l.Op) == "REPAIR" }
 
+// Appends reports whether the line is of mfsappendchunks, which tells no mount of the file's new chunks.
+func (l Line) Appends() bool { return string(l.Op) == "APPEND" }
+
+// Acquired returns the file that a session has opened, or 0.
+func (l Line) Acquired(session uint32) Ino {
+	if string(l.Op) != "ACQUIRE" || l.args.u32() != session {
+		return 0
+	}
+	return l.args.ino()
+}
+
 func (f *fields) next() []byte {
 	f.bad = f.bad || f.over
 	i := bytes.IndexByte(f.rest, ',')
@@ -85,10 +96,9 @@ func (f *fields) number(most uint64) (n uint64) {
 }
 
 func (f *fields) u8() uint8   { return uint8(f.number(1<<8 - 1)) }
-func (f *fields) u16() uint16 { return uint16(f.number(1<<16 - 1)) }
 func (f *fields) u32() uint32 { return uint32(f.number(1<<32 - 1)) }
 func (f *fields) u64() uint64 { return f.number(1<<64 - 1) }
-func (f *fields) flag() bool  { return f.u8() != 0 }
+func (f *fields) ino() Ino    { return Ino(f.u32()) }
 
 func (f *fields) skip(n int) {
 	for range n {
@@ -112,15 +122,4 @@ func (f *fields) bytes() []byte {
 		plain = append(plain, c)
 	}
 	return plain
-}
-
-// list reads numbers in square brackets.
-func (f *fields) list() (numbers []uint32) {
-	inside, rest, closed := bytes.Cut(bytes.TrimPrefix(f.rest, []byte("[")), []byte("],"))
-	items := fields{rest: inside, over: len(inside) == 0}
-	for !items.over {
-		numbers = append(numbers, items.u32())
-	}
-	f.rest, f.bad = rest, f.bad || items.bad || !closed
-	return numbers
 }

@@ -66,7 +66,8 @@ func (s *names) hash(i uint32) {
 	}
 }
 
-func validName(name []byte) bool {
+// ValidName reports whether Linux can have a name.
+func ValidName(name []byte) bool {
 	return len(name) > 0 && len(name) <= 255 && string(name) != "." && string(name) != ".." &&
 		bytes.IndexByte(name, '/') < 0 && bytes.IndexByte(name, 0) < 0
 }
@@ -93,13 +94,6 @@ func (t *Tree) Children(dir Ino) iter.Seq2[[]byte, Ino] {
 			}
 		}
 	}
-}
-
-func (t *Tree) isEmpty(dir Ino) bool {
-	for range t.edgesOf(dir) {
-		return false
-	}
-	return true
 }
 
 // find returns nil if there is no such name.
@@ -140,25 +134,52 @@ func (t *Tree) Resolve(path string) Ino {
 	return ino
 }
 
-func (t *Tree) parentOf(dir Ino) Ino { return t.edges.get(t.node(dir).count).parent }
-
-// pathOf is without a leading slash.
-func (t *Tree) pathOf(e *edge) string {
-	parts := [][]byte{t.nameOf(e)}
-	for e.parent != Root {
-		e = t.edges.at(t.node(e.parent).count)
-		parts = append(parts, t.nameOf(e))
+// Parent returns the directory that a directory is in, or 0. It holds until the first SetNames.
+func (t *Tree) Parent(dir Ino) Ino {
+	if t.Attr(dir).Kind != Dir {
+		return 0
 	}
-	slices.Reverse(parts)
-	return string(bytes.Join(parts, []byte("/")))
+	return t.edges.get(t.node(dir).count).parent
 }
 
-// within reports whether a directory is top, or below it.
-func (t *Tree) within(dir, top Ino) bool {
-	for dir != 0 && dir != top {
-		dir = t.parentOf(dir)
+// Name is one in a directory, with what a listing shows of its inode: all of Attr but the class, the trash time and
+// the flags.
+type Name struct {
+	Name  []byte
+	Ino   Ino
+	Shown Attr
+	Links uint16
+}
+
+// SetNames replaces the names of a directory. The caller must put their inodes, or take the names away again.
+func (t *Tree) SetNames(dir Ino, names []Name) {
+	same := 0
+	for _, e := range t.edgesOf(dir) {
+		if same < 0 || same == len(names) || names[same].Ino != e.child || !bytes.Equal(names[same].Name, t.nameOf(e)) {
+			same = -1
+			break
+		}
+		same++
 	}
-	return dir != 0
+	if same == len(names) {
+		return
+	}
+	for _, e := range t.edgesOf(dir) {
+		e.child = 0
+	}
+	up := t.node(dir)
+	up.ext, up.indexed = 0, false
+	for _, n := range slices.Backward(names) {
+		i := t.newEdge(dir, n.Ino, n.Name)
+		t.edges.at(i).older, up.ext = up.ext, i
+	}
+}
+
+// DropName takes a name away, if it is there.
+func (t *Tree) DropName(dir Ino, name []byte) {
+	if e := t.find(dir, name); e != nil {
+		e.child = 0
+	}
 }
 
 // attach gives an inode a name, and changes no time.

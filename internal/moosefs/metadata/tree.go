@@ -1,19 +1,21 @@
-// Package metadata reads the image of a MooseFS 3 master, and replays its changelog. FORMAT.md describes both. Package
-// source calls it. It is pure: a Tree belongs to its caller, and has no lock.
+// Package metadata reads the image of a MooseFS master, and says what the lines of its changelog have touched. It does
+// not replay them: package refresh asks the master what those inodes are now. FORMAT.md describes the formats. The
+// package is pure: a Tree belongs to its caller, and has no lock.
 //
-//	tree.go       inodes and what hangs on them
-//	names.go      directories
-//	tables.go     storage that the garbage collector need not scan
-//	acl.go        access control lists and extended attributes
-//	class.go      storage classes
-//	image.go      the reader of images
-//	line.go       the syntax of the changelog
-//	replay*.go    its operations
-//	dump.go       a Tree as text
+//	tree.go      inodes and what hangs on them
+//	names.go     directories
+//	tables.go    storage that the garbage collector need not scan
+//	acl.go       access control lists and extended attributes
+//	class.go     storage classes, and those of MooseFS 3
+//	class4.go    those of MooseFS 4
+//	image.go     the reader of images
+//	line.go      the syntax of the changelog
+//	touch.go     what its lines touch
+//	estimate.go  names and lengths from those lines, for a plan without a mount
+//	dump.go      a Tree as text
 package metadata
 
 import (
-	"iter"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -84,6 +86,7 @@ type Quota struct {
 // Session is a mount.
 type Session struct {
 	IP         uint32
+	Root       Ino // the directory that it has mounted
 	MountPoint string
 	ReadOnly   bool
 }
@@ -94,13 +97,11 @@ type Mounts struct {
 	open     map[Ino][]uint32
 }
 
-// freed is an inode number that may not be used again yet.
-type freed struct {
-	ino  Ino
-	time uint32
+// Pattern is a rule of MooseFS 4 that gives settings to new files, by their names and owners.
+type Pattern struct {
+	Glob     string
+	Uid, Gid uint32
 }
-
-const trashBuckets = 4096
 
 // Tree is the metadata of a cluster at one version.
 type Tree struct {
@@ -113,6 +114,8 @@ type Tree struct {
 	Quotas   map[Ino]Quota
 	Locked   map[ChunkID]uint32 // chunks that a mount is writing, and when their locks expire
 	Archived uint64             // chunks that have the archive bit in the image
+	Trash    map[Ino]string     // the files that it has in the trash, with the paths that they had
+	Patterns map[Pattern]bool
 
 	Mounts
 
@@ -121,20 +124,14 @@ type Tree struct {
 	chunks  arena[ChunkID]
 	texts   texts
 	names
-
-	removed [trashBuckets]map[Ino]string // trashed and sustained files, with the paths that they had
-	free    []freed                      // the oldest first
-	taken   table[uint64]                // a bit for each number that is in use or in free
-	lowest  Ino                          // no number below is available
 }
 
 func newTree() *Tree {
 	t := &Tree{
 		Classes: map[uint8]Class{}, Quotas: map[Ino]Quota{}, Locked: map[ChunkID]uint32{},
-		Mounts: Mounts{map[uint32]Session{}, map[Ino][]uint32{}},
+		Trash: map[Ino]string{}, Patterns: map[Pattern]bool{}, Mounts: Mounts{map[uint32]Session{}, map[Ino][]uint32{}},
 	}
 	t.edges.add(edge{}) // 0 is none
-	t.take(0)
 	return t
 }
 
@@ -147,7 +144,7 @@ func (t *Tree) node(ino Ino) *node { return t.nodes.at(uint32(ino)) }
 func (t *Tree) Attr(ino Ino) Attr { return t.nodes.get(uint32(ino)).Attr }
 
 // Links counts the names of an inode.
-func (t *Tree) Links(ino Ino) int { return int(t.node(ino).links) }
+func (t *Tree) Links(ino Ino) int { return int(t.nodes.get(uint32(ino)).links) }
 
 // Target is that of a symbolic link, and empty for other kinds.
 func (t *Tree) Target(ino Ino) string {
@@ -211,32 +208,60 @@ func (t *Tree) setChunk(n *node, index uint32, id ChunkID) {
 	*t.chunks.at(n.ext + index) = id
 }
 
-// resize keeps the chunks of a file that grows: a mount may have begun one behind the length that it reports.
-func (t *Tree) resize(n *node, size uint64) {
-	if size < n.Size || size == 0 {
-		n.count = uint32(min(uint64(n.count), chunksIn(size)))
-	}
-	n.Size = size
+// Inode is all that a Tree has of one, but for the names in a directory.
+type Inode struct {
+	Attr   // with the mode that a mount shows
+	Links  uint16
+	Rdev   uint32
+	Target string
+	Chunks []ChunkID
+	Xattrs []Xattr // as Tree.Xattrs lists them
+	Quota  Quota
 }
 
-// Removed lists the files that are in the trash or sustained, in no order, with the paths that they had.
-func (t *Tree) Removed() iter.Seq2[Ino, string] {
-	return func(yield func(Ino, string) bool) {
-		for _, bucket := range t.removed {
-			for ino, path := range bucket {
-				if !yield(ino, path) {
-					return
-				}
-			}
+// Put makes or replaces an inode. A directory that stays one keeps its names.
+func (t *Tree) Put(ino Ino, in *Inode) {
+	n := t.node(ino)
+	switch {
+	case n.Kind == Dir && in.Kind == Dir:
+	case n.Kind.hasChunks() && in.Kind.hasChunks():
+		n.count = min(n.count, uint32(len(in.Chunks)))
+	default:
+		t.SetNames(ino, nil)
+		*n = node{}
+	}
+	n.Attr, n.acls, n.xattrs = in.Attr, [2]text{}, t.texts.put(AppendXattrs(nil, in.Xattrs))
+	t.SetLinks(ino, in.Links)
+	t.highest = max(t.highest, ino)
+	switch in.Kind {
+	case File:
+		for index, id := range slices.Backward(in.Chunks) {
+			t.setChunk(n, uint32(index), id)
 		}
+	case Symlink:
+		n.ext = uint32(t.texts.put([]byte(in.Target)))
+	case BlockDev, CharDev:
+		n.ext = in.Rdev
+	}
+	if delete(t.Trash, ino); in.Quota.Flags == 0 {
+		delete(t.Quotas, ino)
+	} else {
+		t.Quotas[ino] = in.Quota
 	}
 }
 
-func (t *Tree) setRemoved(ino Ino, path string) {
-	if t.removed[ino%trashBuckets] == nil {
-		t.removed[ino%trashBuckets] = map[Ino]string{}
+// SetLinks takes the count that the master shows, which means something else for a directory.
+func (t *Tree) SetLinks(ino Ino, links uint16) {
+	if n := t.node(ino); n.Kind != Dir {
+		n.links = links
 	}
-	t.removed[ino%trashBuckets][ino] = path
+}
+
+// SetAtime is for a read, which changes nothing else.
+func (t *Tree) SetAtime(ino Ino, atime uint32) {
+	if t.Attr(ino).Kind != 0 {
+		t.node(ino).Atime = atime
+	}
 }
 
 // OpenBy lists the sessions that have a file open, or had it open until a moment ago.
@@ -261,37 +286,17 @@ func (t Mounts) endSession(session uint32) {
 	}
 }
 
-func (t *Tree) take(ino Ino) {
-	*t.taken.at(uint32(ino / 64)) |= 1 << (ino % 64)
-	t.highest = max(t.highest, ino)
-}
-
-func (t *Tree) giveBack(ino Ino) {
-	*t.taken.at(uint32(ino / 64)) &^= 1 << (ino % 64)
-	t.lowest = min(t.lowest, ino)
-}
-
-// available returns the number that the master gives to the next inode: the lowest one.
-func (t *Tree) available() Ino {
-	for {
-		switch word := t.taken.get(uint32(t.lowest / 64)); {
-		case word == 1<<64-1:
-			t.lowest = t.lowest&^63 + 64
-		case word&(1<<(t.lowest%64)) != 0:
-			t.lowest++
-		default:
-			return t.lowest
-		}
-	}
-}
-
-// drop frees an inode that has no name.
-func (t *Tree) drop(ino Ino) {
-	*t.node(ino) = node{}
-	delete(t.Quotas, ino)
-	delete(t.removed[ino%trashBuckets], ino)
-	t.free = append(t.free, freed{ino, t.Time})
-}
-
 // Sizes bounds the names, and the chunks of all files.
 func (t *Tree) Sizes() (names, chunks int) { return int(t.edges.used), int(t.chunks.used) }
+
+// Full reports whether there were more than 2^32 names or chunks, so that the tree is wrong.
+func (t *Tree) Full() bool { return t.edges.full() || t.chunks.full() }
+
+// Globs lists those of the patterns, in order.
+func (t *Tree) Globs() (globs []string) {
+	for p := range t.Patterns {
+		globs = append(globs, p.Glob)
+	}
+	slices.Sort(globs)
+	return globs
+}

@@ -52,7 +52,8 @@ type Loss struct {
 }
 
 const (
-	lossTrash     = "files in the trash; restore those that you need"
+	lossTrash     = "files that the last image has in the trash; restore those that you need"
+	lossPattern   = "patterns; files keep what they have got from them, but new ones take all settings from their directory"
 	lossOutside   = "files with hard links outside the directory; they lose those links"
 	lossTarget    = "symbolic links whose target Linux cannot have; they are left out"
 	lossXattr     = "extended attributes that Varve cannot store; they are left out"
@@ -81,16 +82,19 @@ type linked struct {
 	path  string
 }
 
-// Make walks the directory with a path, which must exist. The paths in the plan begin at the top of MooseFS.
-func Make(t *metadata.Tree, path string) *Plan {
+// Make walks a directory. Its path, and those in the plan, begin at the top of MooseFS.
+func Make(t *metadata.Tree, top metadata.Ino, path string) *Plan {
 	s := surveyor{tree: t, losses: map[string]*Loss{}, unseen: map[metadata.Ino]linked{}}
 	path = strings.TrimSuffix(path, "/")
-	s.walk(t.Resolve(path), path)
+	s.walk(top, path)
 	for _, l := range s.unseen {
 		s.lose(lossOutside, l.path)
 	}
-	for ino, was := range t.Removed() {
-		if t.Attr(ino).Kind == metadata.Trashed && strings.HasPrefix("/"+was, path+"/") {
+	for _, glob := range t.Globs() {
+		s.lose(lossPattern, glob)
+	}
+	for _, was := range t.Trash {
+		if strings.HasPrefix("/"+was, path+"/") {
 			s.lose(lossTrash, "/"+was)
 		}
 	}
@@ -194,7 +198,7 @@ func (s *surveyor) file(ino metadata.Ino, a *metadata.Attr) {
 	s.uses[a.Class].Length += a.Size
 	s.chunks = s.tree.AppendChunks(s.chunks[:0], ino)
 	s.places += uint64(len(s.chunks))
-	copies := s.tree.Classes[a.Class].Copies()
+	copies := s.tree.Classes[a.Class].Copies
 	for index, id := range s.chunks {
 		if id == 0 {
 			continue
@@ -212,10 +216,10 @@ func (s *surveyor) file(ino metadata.Ino, a *metadata.Attr) {
 func (s *surveyor) sumClasses() {
 	for _, id := range slices.Sorted(maps.Keys(s.tree.Classes)) {
 		c, use := s.tree.Classes[id], s.uses[id]
-		if use.Class, use.Copies = manifest.ClassOf(c), c.Copies(); use.Name != c.Name {
+		if use.Class, use.Copies = manifest.ClassOf(c), c.Copies; use.Name != c.Name {
 			s.lose(lossClassName, c.Name)
 		}
-		if use.Inodes > 0 || !c.IsGoal() {
+		if use.Inodes > 0 || !c.IsGoal {
 			s.Classes = append(s.Classes, use)
 		}
 	}

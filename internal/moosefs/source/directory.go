@@ -3,7 +3,8 @@
 //
 //	directory.go  the newest image, and the changelog
 //	mount.go      the bytes of files
-//	master.go     two questions to the master
+//	master.go     the master's version, and the way of questions to it
+//	answers.go    what it says of inodes, directories and classes
 package source
 
 import (
@@ -27,21 +28,23 @@ import (
 // imageNames are those of a stopped master, of one that runs, and of a metalogger.
 var imageNames = []string{"metadata.mfs", "metadata.mfs.back", "metadata_ml.mfs.back"}
 
-const maxLine = 1 << 20
+const (
+	maxLine = 1 << 20
+	fresh   = "get a newer image: the master saves one each hour and when you restart it, and a metalogger fetches that when you restart it"
+)
 
 // Directory is that of a master or metalogger, or a copy of it.
 type Directory string
 
 // explain gives an error of package metadata its remedy.
 func explain(path string, err error, ofImage bool) error {
-	const fresh = "wait for the master's next hourly image, or restart the master, which saves one"
 	var remedy string
 	switch {
-	case errors.Is(err, metadata.ErrUnknown):
-		remedy = "Varve reads what MooseFS 3.0.117 writes; upgrade an older master, and copy from MooseFS 4 with rsync"
+	case errors.Is(err, metadata.ErrUnknown) || errors.Is(err, metadata.ErrFork):
+		remedy = otherVersions
 	case errors.Is(err, metadata.ErrCut) || errors.Is(err, metadata.ErrDamaged) && ofImage:
 		remedy = "if it is a copy, copy it again; otherwise " + fresh
-	case errors.Is(err, metadata.ErrDamaged) || errors.Is(err, metadata.ErrMisfit):
+	case errors.Is(err, metadata.ErrDamaged):
 		remedy = "if all these files are of one cluster, " + fresh
 	default:
 		return err
@@ -72,6 +75,9 @@ func (d Directory) openImage() (newest *os.File, err error) {
 			return nil, explain(filepath.Join(string(d), name), err, true)
 		}
 	}
+	if found, _ := filepath.Glob(filepath.Join(string(d), "metadata*.sfs*")); newest == nil && len(found) > 0 {
+		return nil, fmt.Errorf("%s is of SaunaFS; %s", d, otherVersions)
+	}
 	if newest == nil {
 		return nil, fmt.Errorf("%s has none of %s; --metadata must name the DATA_PATH of MooseFS's master or metalogger. "+
 			"If that is new, restart the master and then the metalogger", d, strings.Join(imageNames, ", "))
@@ -92,9 +98,10 @@ func (r interruptible) Read(b []byte) (int, error) {
 	return r.Reader.Read(b)
 }
 
-// Load reads the newest image. The log that it returns replays into that tree. It also shows each line from the version
-// since on to watch, as far as older files still have them.
-func (d Directory) Load(ctx context.Context, since uint64, watch func(metadata.Line)) (*metadata.Tree, *Log, error) {
+// Load reads the newest image, and then the lines from its version on, which the tree observes after see has got them.
+// The log that it returns goes on with that. It also shows each line from the version since on to watch, as far as
+// older files still have them.
+func (d Directory) Load(ctx context.Context, see func(*metadata.Tree, metadata.Line), since uint64, watch func(metadata.Line)) (*metadata.Tree, *Log, error) {
 	f, err := d.openImage()
 	if err != nil {
 		return nil, nil, err
@@ -104,14 +111,14 @@ func (d Directory) Load(ctx context.Context, since uint64, watch func(metadata.L
 	if err != nil {
 		return nil, nil, explain(f.Name(), err, true)
 	}
-	log := d.Log(min(since, tree.Version), func(l metadata.Line) error {
+	log := d.Log(min(since, tree.Version), func(l metadata.Line) {
 		if l.Version >= since {
 			watch(l)
 		}
-		if l.Version < tree.Version {
-			return nil
+		if l.Version >= tree.Version {
+			see(tree, l)
+			tree.Observe(l)
 		}
-		return tree.Apply(l)
 	})
 	log.needed = tree.Version
 	return tree, log, log.Await(ctx, 0, 0)
@@ -120,21 +127,21 @@ func (d Directory) Load(ctx context.Context, since uint64, watch func(metadata.L
 // Log passes on the lines of all changelog files in their order, each once.
 type Log struct {
 	dir     Directory
-	visit   func(metadata.Line) error
+	visit   func(metadata.Line)
 	next    uint64
 	needed  uint64           // lines from this version on must not be missing
 	offsets map[string]int64 // how far it has read the file that begins with a line
 }
 
 // Log begins at a version.
-func (d Directory) Log(from uint64, visit func(metadata.Line) error) *Log {
+func (d Directory) Log(from uint64, visit func(metadata.Line)) *Log {
 	return &Log{dir: d, visit: visit, next: from, needed: from, offsets: map[string]int64{}}
 }
 
 // Version is that of the first line that the directory lacks.
 func (l *Log) Version() uint64 { return max(l.next, l.needed) }
 
-var errGap = errors.New("copy the image and all changelog files again")
+var errGap = errors.New("if it is a copy, copy the image and all changelog files again; otherwise " + fresh)
 
 // Await reads all that is there, and then waits for a while that Version reaches a version. It is no error if it does not.
 func (l *Log) Await(ctx context.Context, version uint64, patience time.Duration) error {
@@ -251,9 +258,7 @@ func (l *Log) readFile(ctx context.Context, f logFile) error {
 		case line.Version > l.Version():
 			return fmt.Errorf("the changelog in %s lacks the changes %d to %d; %w", l.dir, l.Version(), line.Version-1, errGap)
 		default:
-			if err := l.visit(line); err != nil {
-				return err
-			}
+			l.visit(line)
 			l.next = line.Version + 1
 		}
 		offset += int64(len(text))

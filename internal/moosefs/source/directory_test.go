@@ -33,7 +33,7 @@ func TestLogFollowsFilesThatOverlapAndGrow(t *testing.T) {
 		"changelog_ml.0.mfs": lines(7, 8) + "9: 5|ACC",
 	})
 	var seen []uint64
-	tree, log, err := d.Load(t.Context(), 6, func(l metadata.Line) { seen = append(seen, l.Version) })
+	tree, log, err := d.Load(t.Context(), (*metadata.Tree).Estimate, 6, func(l metadata.Line) { seen = append(seen, l.Version) })
 	if err != nil || tree.Version != 9 {
 		t.Fatal(err, log)
 	}
@@ -51,7 +51,7 @@ func TestOneFileFillsAGapInAnother(t *testing.T) {
 	for _, first := range []int{1, 3} {
 		tree, _, err := directory(t, map[string]string{
 			"metadata_ml.mfs.back": "MFSM NEW", "changelog_ml_back.0.mfs": lines(4-first, 8), "changelog_ml.0.mfs": lines(first, 4) + lines(9, 10),
-		}).Load(t.Context(), 99, nil)
+		}).Load(t.Context(), (*metadata.Tree).Estimate, 99, nil)
 		if err != nil || tree.Version != 11 {
 			t.Error(first, err)
 		}
@@ -63,10 +63,11 @@ func TestDirectoriesThatAreRefused(t *testing.T) {
 		"has none of metadata.mfs":       {"changelog.0.mfs": lines(1, 2)},
 		"copy it again":                  {"metadata.mfs.back": "MFSM 2.0"},
 		"lacks the changes 3 to 4":       {"metadata.mfs": "MFSM NEW", "changelog.1.mfs": lines(1, 2), "changelog.0.mfs": lines(5, 6)},
-		"copy from MooseFS 4":            {"metadata.mfs": "MFSM NEW", "changelog.0.mfs": "1: 5|PATADD(x)\n"},
-		"these files are of one cluster": {"metadata.mfs": "MFSM NEW", "changelog.0.mfs": "1: 5|ACCESS(7)\n"},
+		"but of LizardFS; Varve reads":   {"metadata.mfs": "LIZM 2.9"},
+		"is of SaunaFS; Varve reads":     {"metadata.sfs": ""},
+		"these files are of one cluster": {"metadata.mfs": "MFSM NEW", "changelog.0.mfs": "1: 5|ACCESS(7\n"},
 	} {
-		if _, _, err := directory(t, files).Load(t.Context(), 1, func(metadata.Line) {}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := directory(t, files).Load(t.Context(), (*metadata.Tree).Estimate, 1, func(metadata.Line) {}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -1,30 +1,33 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/internal/delta/zip"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
+	"github.com/varvefs/varve/internal/moosefs/refresh"
 	"golang.org/x/sys/unix"
 )
 
 // With these errors Read says that only this file is concerned.
 var (
-	ErrGone       = errors.New("it was moved or removed")
+	ErrGone       = refresh.ErrGone
 	ErrReplaced   = errors.New("the chunk was replaced or cut")
 	ErrUnreadable = errors.New("MooseFS cannot read it")
 )
 
 const (
-	sessionMapAll = 0x80
+	sessionMapAll = 0x10
 	maxIdle       = 64
 )
 
@@ -37,6 +40,10 @@ type Mount struct {
 	device uint64
 	idle   chan net.Conn
 	waits  bool
+
+	subfolder bool         // the mount point is not the top of MooseFS
+	rootIno   metadata.Ino // then its number, once Top has found it
+	major     int          // of the master's version
 }
 
 // OpenMount refuses a mount through which root cannot read all files as they are.
@@ -77,15 +84,58 @@ func (m *Mount) readParams(below string) error {
 	}
 	flags, err := strconv.ParseUint(params["master_sesflags"], 10, 8)
 	switch {
-	case err != nil:
-		return errors.New("it is not on a mount of MooseFS 3.0.117; mount that with mfsmount, and use no bind mount")
+	case err != nil && m.has(".lizardfs_tweaks"):
+		return errors.New("it is on a mount of LizardFS; " + otherVersions)
+	case err != nil && m.has(".saunafs_tweaks"):
+		return errors.New("it is on a mount of SaunaFS; " + otherVersions)
+	case err != nil || params["moosefs_master_version"] == "":
+		return errors.New("it is not on a mount of MooseFS 3.0.117 or later; mount that with mfsmount, and use no bind mount")
 	case flags&sessionMapAll != 0 || !strings.HasPrefix(params["master_maproot"], "0:"):
-		return errors.New("its export maps root to another user, who cannot read all files; give this host a line with " +
+		return errors.New("its export maps users to others, so it may not show all files as they are; give this host a line with " +
 			"maproot=0 and without mapall in mfsexports.cfg, and mount again")
 	}
 	m.master, m.path = net.JoinHostPort(params["mfsmaster"], params["mfsport"]), filepath.Join("/", params["mfssubfolder"], below)
-	m.waits = params["mfserroronlostchunk"] == "(not defined)"
+	m.waits, m.subfolder = params["mfserroronlostchunk"] == "(not defined)", filepath.Join("/", params["mfssubfolder"]) != "/"
+	m.major = 3
+	if !strings.HasPrefix(params["moosefs_master_version"], "3.") {
+		m.major = 4
+	}
 	return nil
+}
+
+func (m *Mount) has(name string) bool {
+	_, err := os.Lstat(filepath.Join(m.root, name))
+	return err == nil
+}
+
+// Top returns the number of the directory, and must precede questions about it. A mount calls its own top 1, so the
+// tree must have its session or its path.
+func (m *Mount) Top(t *metadata.Tree) (metadata.Ino, error) {
+	ino, _, err := m.Stat(nil)
+	if err != nil {
+		return 0, fmt.Errorf("reading from %s: %w; see to that mount, and run the command again", m.root, err)
+	}
+	if ino != metadata.Root || !m.subfolder {
+		return ino, nil
+	}
+	session, err := m.Session()
+	m.rootIno = cmp.Or(t.Sessions[session].Root, t.Resolve(m.path))
+	return m.rootIno, err
+}
+
+// Session is that of the mount.
+func (m *Mount) Session() (uint32, error) {
+	_, session, err := m.masterInfo()
+	return session, err
+}
+
+// Hides reports whether the mount shows a file of its own in place of a name in the directory.
+func (m *Mount) Hides(name string) bool {
+	if !slices.Contains([]string{".masterinfo", ".mooseart", ".ophistory", ".oplog", ".params", ".random", ".stats"}, name) {
+		return false
+	}
+	ino, _, _ := m.Stat(nil)
+	return ino == metadata.Root
 }
 
 // Close ends the use of the mount.
@@ -179,13 +229,11 @@ func (m *Mount) Read(ctx context.Context, c *Chunk, piece func([]byte)) error {
 	if c.Unchecked {
 		return nil
 	}
-	id, err := m.chunkAt(c.Ino, c.Index)
-	if err != nil {
-		return fmt.Errorf("the mount %s does not answer tools (%w); see whether mfsfileinfo works there", m.root, err)
-	} else if id != c.ID {
+	id, err := m.chunkAt(ctx, c.Ino, c.Index)
+	if errors.Is(err, ErrGone) || errors.Is(err, errNoChunk) || err == nil && id != c.ID {
 		return ErrReplaced
 	}
-	return nil
+	return err
 }
 
 // classify tells the trouble of one file from that of the whole mount.

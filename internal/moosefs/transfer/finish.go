@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 	"github.com/varvefs/varve/internal/moosefs/diff"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
-	masterstate "github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/internal/moosefs/refresh"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -54,14 +55,20 @@ func (im *Import) Finish(ctx context.Context, t *receive.Target, o Ending) error
 	return im.Complete(ctx)
 }
 
-func (im *Import) lastPass(ctx context.Context, o Ending) error {
-	if im.next != nil {
-		if _, err := im.pass(ctx, false); err != nil {
-			return err
-		}
+// lastPass lists every directory, so it does not rely on the changelog for names and attributes. For bytes it does,
+// unless lines have been missing.
+func (im *Import) lastPass(ctx context.Context, o Ending) (err error) {
+	switch {
+	case im.Compare || im.next == nil && im.base.compared > 0: // the latter was interrupted
+		err = im.compareAnew(ctx, o.SkipUnreadable)
+	case im.next != nil:
+		_, err = im.pass(ctx, refresh.Touched, false)
+	}
+	if err != nil {
+		return err
 	}
 	for try := 1; ; try++ {
-		res, err := im.pass(ctx, true)
+		res, err := im.pass(ctx, refresh.Listings, true)
 		if err != nil {
 			return err
 		}
@@ -72,6 +79,11 @@ func (im *Import) lastPass(ctx context.Context, o Ending) error {
 			return err
 		case len(res.Unreadable) > 0 && !o.SkipUnreadable:
 			return ErrUnreadable
+		case !im.base.proven():
+			if err := im.compare(ctx, o.SkipUnreadable); err != nil {
+				return err
+			}
+			try = 0
 		case res.Again == 0:
 			return im.base.add(final, 0, 0)
 		case try == lastPasses:
@@ -87,13 +99,13 @@ func (im *Import) checkQuiet(ctx context.Context) error {
 		return err
 	}
 	quiet := len(im.base.Locked) == 0
-	log := im.Metadata.Log(im.base.Version, func(l metadata.Line) error {
-		if ino, mtime, ctime := l.Times(); ino == 0 {
-			quiet = quiet && l.Inert()
+	log := im.Metadata.Log(im.base.Version, func(l metadata.Line) {
+		if ino, _, mtime, ctime := l.Times(); ctime == 0 {
+			touch := l.Touch()
+			quiet = quiet && touch.Empty() && l.Overwritten() == 0
 		} else if i, has := im.base.Find(ino); has {
 			quiet = quiet && im.base.Entry(i).Mtime == mtime && im.base.Entry(i).Ctime == ctime
 		}
-		return nil
 	})
 	if err := log.Await(ctx, live, longPatience); err != nil {
 		return err
@@ -103,16 +115,22 @@ func (im *Import) checkQuiet(ctx context.Context) error {
 		return nil
 	}
 	var mounts metadata.Mounts
-	if err := im.prepare(ctx, true, func(t *metadata.Tree) { mounts = t.Mounts }); err != nil {
+	if err := im.prepare(ctx, refresh.Listings, true, func(v view) { mounts = v.Mounts }); err != nil {
 		return err
 	}
-	changing := im.changes(mounts)
+	changing, gap := im.changes(mounts), im.next.Writes.Gap
 	im.next.close()
 	im.next = nil
-	if err := im.state.keepOnly(im.base.Snap.UUID); err != nil || changing == nil {
+	if err := im.state.keepOnly(im.base.Snap.UUID); err != nil {
 		return err
 	}
-	return changing
+	switch {
+	case changing != nil:
+		return changing
+	case gap:
+		return errors.New("the changelog lacks lines since the last pass, or has some that are not known; run the command again")
+	}
+	return nil
 }
 
 // ChangingError says who still changes the source.
@@ -121,6 +139,7 @@ type ChangingError struct {
 	Paths    []string // some of them
 	Mounts   []string // that have one of them open; if there are none, all that may write
 	HaveOpen bool
+	Locked   bool // a mount was writing when the last pass began, or had died at that
 }
 
 func (e *ChangingError) Error() string {
@@ -128,13 +147,17 @@ func (e *ChangingError) Error() string {
 	if e.HaveOpen {
 		who = "these mounts have them open"
 	}
+	var wait string
+	if e.Locked {
+		wait = ". A mount that has died while it wrote counts as a writer for up to three minutes"
+	}
 	return fmt.Sprintf("MooseFS still changes, in %d places such as %s\n%s: %s\nstop their programs or make the exports "+
-		"read-only, and run the command again", e.Count, strings.Join(e.Paths, ", "), who, strings.Join(e.Mounts, ", "))
+		"read-only, and run the command again%s", e.Count, strings.Join(e.Paths, ", "), who, strings.Join(e.Mounts, ", "), wait)
 }
 
 // changes returns nil if im.next equals the base.
 func (im *Import) changes(t metadata.Mounts) *ChangingError {
-	e, openers := &ChangingError{}, map[uint32]bool{}
+	e, openers := &ChangingError{Locked: len(im.base.Locked) > 0}, map[uint32]bool{}
 	old, next := diff.Pass{Manifest: im.base.Manifest, Flaws: diff.NoFlaws{}, Unload: im.base.unload}, im.next.forDiff()
 	note := func(p *pass, i manifest.Index) {
 		if e.Count++; len(e.Paths) < maxNamed {
@@ -146,12 +169,20 @@ func (im *Import) changes(t metadata.Mounts) *ChangingError {
 			openers[id] = openers[id] || p.Entry(i).Kind == metadata.File
 		}
 	}
+	written := false // the file of the next Set
 	for s := range diff.Steps(old, next) {
 		switch s.Op {
 		case delta.Remove:
 			note(im.base, s.Entry)
-		case delta.Set, delta.Link:
+		case delta.Link:
 			note(im.next, s.Entry)
+		case delta.Chunk, delta.Share, delta.Truncate:
+			written = true
+		case delta.Set:
+			if written || !im.wasOnlyRead(s.Entry) {
+				note(im.next, s.Entry)
+			}
+			written = false
 		}
 	}
 	for _, p := range []*pass{im.base, im.next} {
@@ -169,6 +200,21 @@ func (im *Import) changes(t metadata.Mounts) *ChangingError {
 		e.Mounts = writers(t, nil)
 	}
 	return e
+}
+
+// wasOnlyRead reports whether an entry of im.next has the attributes of the base, but for its access time.
+func (im *Import) wasOnlyRead(i manifest.Index) bool {
+	now := im.next.Entry(i)
+	j, found := im.base.Find(now.Ino)
+	if !found {
+		return false
+	}
+	was := im.base.Entry(j)
+	sameClass := im.next.Classes[now.Class].Name == im.base.Classes[was.Class].Name
+	if now.Atime, now.Class = was.Atime, was.Class; !now.Kind.HasClass() { // only an image has these for it
+		sameClass, now.TrashHours = true, was.TrashHours
+	}
+	return sameClass && now.Attr == was.Attr && now.Rdev == was.Rdev && bytes.Equal(now.Target, was.Target) && bytes.Equal(now.Xattrs, was.Xattrs)
 }
 
 // writers names the mounts that may write, also those that are away: the changelog does not show each return.
@@ -221,11 +267,7 @@ func (im *Import) Complete(ctx context.Context) error {
 	if err := im.setQuotas(ctx, tool); err != nil {
 		return err
 	}
-	release := wire.SnapHoldArgs{ID: last.ID, Hold: wire.SnapHold{Name: masterstate.HoldWayBack, Admin: true}, Release: true}
-	if err := tool.Target(im.Dir.Ino).HoldSnap(ctx, release); err != nil {
-		return err
-	}
-	if err := im.dropSnaps(ctx, delta.UUID{}); err != nil {
+	if err := dropLastSnap(ctx, im.Site, im.Dir, last.ID); err != nil {
 		return err
 	}
 	return im.state.keepOnly()

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/varvefs/varve/internal/delta"
@@ -17,19 +16,19 @@ import (
 	"github.com/varvefs/varve/internal/moosefs/source"
 )
 
-// moose is a Source that plays a recorded changelog. A chunk begins with its ID and the count of its writes.
+// moose is a Source that plays recorded rounds, or the operations of a test. A chunk begins with its ID and the count
+// of its writes.
 type moose struct {
 	*testing.T
+	recorded.Master
 	dir string
 
-	mu     sync.Mutex
 	rand   *rand.Rand
-	tree   *metadata.Tree
-	rest   []byte // of the changelog
 	writes map[metadata.ChunkID]int
 	reads  map[metadata.ChunkID]int
 	lost   metadata.ChunkID
-	onRead func() // is called with mu held
+	hidden string
+	onRead func() // is called with the lock held
 }
 
 func ok(t *testing.T, err error) {
@@ -45,10 +44,10 @@ func newMoose(t *testing.T, seed uint64) *moose {
 	}
 }
 
-// restart begins a round. Without keepLog the earlier changelogs are lost.
-func (m *moose) restart(image, log []byte, keepLog bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+// restart has the master begin with an image. Without keepLog the earlier changelogs are lost.
+func (m *moose) restart(image []byte, keepLog bool) {
+	m.Lock()
+	defer m.Unlock()
 	if old, _ := filepath.Glob(m.dir + "/changelog*"); keepLog && len(old) > 0 {
 		ok(m.T, os.Rename(m.dir+"/changelog.0.mfs", fmt.Sprintf("%s/changelog.%d.mfs", m.dir, len(old))))
 	} else {
@@ -57,26 +56,19 @@ func (m *moose) restart(image, log []byte, keepLog bool) {
 		}
 	}
 	ok(m.T, os.WriteFile(m.dir+"/metadata.mfs.back", image, 0o600))
-	tree, err := recorded.Replay(image, nil)
-	ok(m.T, err)
-	m.tree, m.rest = tree, log
+	m.Tree = recorded.Image(image)
 }
 
-func (m *moose) play(lines int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.playLocked(lines)
+// play goes through a round at once, unless it has done so.
+func (m *moose) play(r recorded.Round) {
+	if after := recorded.Image(r.After); m.Tree.Version < after.Version {
+		m.Tree = after
+		m.log(r.Log)
+	}
 }
 
-func (m *moose) playLocked(lines int) {
-	all := m.rest
-	for ; lines > 0 && len(m.rest) > 0; lines-- {
-		var text []byte
-		text, m.rest, _ = bytes.Cut(m.rest, []byte("\n"))
-		line, _ := metadata.ParseLine(text)
-		if err := m.tree.Apply(line); err != nil {
-			m.Error(err)
-		}
+func (m *moose) log(lines []byte) {
+	for line := range recorded.Lines(lines) {
 		if op := string(line.Op); op == "WRITE" || op == "TRUNC" {
 			m.writes[line.Overwritten()]++
 		}
@@ -84,7 +76,7 @@ func (m *moose) playLocked(lines int) {
 	f, err := os.OpenFile(m.dir+"/changelog.0.mfs", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err == nil {
 		defer f.Close()
-		_, err = f.Write(all[:len(all)-len(m.rest)])
+		_, err = f.Write(lines)
 	}
 	if err != nil {
 		m.Error(err)
@@ -92,31 +84,32 @@ func (m *moose) playLocked(lines int) {
 }
 
 // do plays operations that were not recorded.
-func (m *moose) do(operations ...string) {
-	for _, op := range operations {
-		m.rest = fmt.Appendf(nil, "%d: %d|%s\n", m.tree.Version, m.tree.Time+1, op)
-		m.playLocked(1)
-	}
-}
+func (m *moose) do(operations ...string) { m.log(recorded.Do(m.Tree, operations...)) }
+
+func (m *moose) Top(*metadata.Tree) (metadata.Ino, error) { return metadata.Root, nil }
+
+func (m *moose) Session() (uint32, error) { return ownSession, nil }
+
+func (m *moose) Hides(name string) bool { return name == m.hidden }
 
 func (m *moose) Path() string { return "/" }
 
 func (m *moose) Version(context.Context) (uint64, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.tree.Version, nil
+	m.Lock()
+	defer m.Unlock()
+	return m.Tree.Version, nil
 }
 
 func (m *moose) Stat(path []string) (metadata.Ino, uint32, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if ino := m.tree.Resolve(strings.Join(path, "/")); ino != 0 {
-		return ino, m.tree.Attr(ino).Ctime, nil
+	m.Lock()
+	defer m.Unlock()
+	if ino := m.Tree.Resolve(strings.Join(path, "/")); ino != 0 {
+		return ino, m.Tree.Attr(ino).Ctime, nil
 	}
 	return 0, 0, os.ErrNotExist
 }
 
-const headBytes = 16
+const headBytes, ownSession = 16, 1000
 
 func (m *moose) head(id metadata.ChunkID) []byte {
 	if id == 0 {
@@ -128,17 +121,17 @@ func (m *moose) head(id metadata.ChunkID) []byte {
 var noBytes = make([]byte, delta.MaxExtent)
 
 func (m *moose) Read(ctx context.Context, c *source.Chunk, piece func([]byte)) error {
-	m.mu.Lock()
+	m.Lock()
 	if ctx.Err() == nil {
 		m.onRead()
 	}
 	var id metadata.ChunkID
-	if chunks := m.tree.AppendChunks(nil, c.Ino); int(c.Index) < len(chunks) {
+	if chunks := m.Tree.AppendChunks(nil, c.Ino); int(c.Index) < len(chunks) {
 		id = chunks[c.Index]
 	}
-	there, lost, head := m.tree.Resolve(strings.Join(c.Path, "/")) == c.Ino, id == m.lost && id != 0, m.head(id)
+	there, lost, head := m.Tree.Resolve(strings.Join(c.Path, "/")) == c.Ino, id == m.lost && id != 0, m.head(id)
 	m.reads[id]++
-	m.mu.Unlock()
+	m.Unlock()
 	switch {
 	case !there:
 		return source.ErrGone

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -18,13 +19,17 @@ import (
 	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
+	"github.com/varvefs/varve/internal/moosefs/refresh"
+	"github.com/varvefs/varve/internal/moosefs/source"
 )
 
 // The master writes its changelog in the background, and a metalogger a little later.
 var shortPatience, longPatience = time.Second, 10 * time.Second
 
 const (
-	blindSeconds = 60 // see manifest.Writes
+	blindSeconds = 60  // see manifest.Writes
+	skewSeconds  = 600 // between the clocks of this host and the master
+	walks        = 4   // of one pass, at most
 	sampleSize   = 64
 	unloadEvery  = 64 // lookups, each of which may map a huge page while the tree needs the memory
 )
@@ -39,6 +44,9 @@ type watcher struct {
 	from    uint32 // the time of the first line behind the last gap
 	chunks  map[metadata.ChunkID]bool
 	files   map[metadata.Ino]bool
+
+	session  uint32                // of the mount
+	appended map[metadata.Ino]bool // files of the base that it has not opened anew since
 }
 
 func (w *watcher) see(l metadata.Line) {
@@ -46,16 +54,21 @@ func (w *watcher) see(l metadata.Line) {
 		w.setBack = w.base.Replayed && l.Time != w.base.Time
 		return
 	}
-	if l.Version != w.next {
+	if l.Version != w.next || !l.Known() {
 		w.gap, w.from = true, l.Time
 	}
 	w.next = l.Version + 1
 	if id := l.Overwritten(); id != 0 && id <= w.base.Highest {
 		w.chunks[id] = true
 	}
+	delete(w.appended, l.Acquired(w.session))
 	if i, found := w.base.Find(l.Edited()); found {
-		if e := w.base.Entry(i); e.Small() || l.Repairs() {
+		e := w.base.Entry(i)
+		if e.Small() || l.Repairs() || l.Appends() && l.Version < w.base.until { // see checkCache
 			w.files[e.Ino] = true
+		}
+		if l.Appends() {
+			w.appended[e.Ino] = true
 		}
 		if w.lookups++; w.lookups%unloadEvery == 0 {
 			w.base.unload()
@@ -73,6 +86,18 @@ func (w *watcher) writes(t *metadata.Tree) manifest.Writes {
 	}
 }
 
+// checkCache refuses a mount that may read a file's former chunks. It remembers them for as long as it has the file
+// acquired, also if that is cut at the border of a chunk and then appended to.
+func (w *watcher) checkCache(t *metadata.Tree) error {
+	for ino := range w.appended {
+		if i, _ := w.base.Find(ino); slices.Contains(t.OpenBy(ino), w.session) {
+			return fmt.Errorf("the mount of --from may show former bytes of %q, to which mfsappendchunks has added; unmount it, "+
+				"mount it again, and repeat the command", w.base.pathOf(i))
+		}
+	}
+	return nil
+}
+
 func (im *Import) errBehind(has, needs uint64, what string) error {
 	return fmt.Errorf("the metadata in %s ends at version %d, but %s is at %d; name the directory of the master or of a "+
 		"metalogger that runs, or copy it again", im.Metadata, has, what, needs)
@@ -83,18 +108,80 @@ func (im *Import) errOtherCluster(why string) error {
 		im.Metadata, why)
 }
 
-// load returns a tree that is not older than any byte of the copy. So a chunk that has not changed in it is right there.
-func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manifest.Writes, error) {
+// view is MooseFS as a pass finds it.
+type view struct {
+	*metadata.Tree
+	top    metadata.Ino
+	writes manifest.Writes
+}
+
+// look returns a tree that is not older than any byte of the copy. So a chunk that has not changed in it is right there.
+func (im *Import) look(ctx context.Context, depth refresh.Depth, current bool) (v view, err error) {
 	w := watcher{base: im.base, next: im.base.Version, chunks: map[metadata.ChunkID]bool{}, files: map[metadata.Ino]bool{}}
-	first := im.base.Len() == 0
-	if first {
+	if w.appended = map[metadata.Ino]bool{}; im.base.Len() == 0 {
 		w.next = math.MaxUint64
 	}
-	live, err := im.Source.Version(ctx)
-	if err != nil {
-		return nil, manifest.Writes{}, err
+	if w.session, err = im.Source.Session(); err != nil {
+		return v, err
 	}
-	tree, log, err := im.Metadata.Load(ctx, w.next-1, w.see)
+	r := refresh.Refresher{Master: im.Source, Depth: depth, Base: im.base.Manifest, Unload: im.base.unload}
+	tree, log, exact, err := im.load(ctx, &w, &r, current)
+	if err != nil {
+		return v, err
+	}
+	v.Tree = tree
+	if v.top, err = im.Source.Top(tree); err == nil && v.top == 0 {
+		err = im.errOtherCluster(fmt.Sprintf("it has no directory %q", im.Source.Path()))
+	}
+	if err == nil {
+		err = im.checkSameSource(newID(tree.Cluster, v.top), tree.Cluster)
+	}
+	if err == nil {
+		err = im.walk(ctx, &r, log, v)
+	}
+	if err == nil && !exact && (r.Contradicted > r.Agreed || im.behind && im.base.Len() == 0 && r.Agreed == 0 && r.Tried > 0) {
+		err = im.errOtherCluster(fmt.Sprintf("of %d inodes that were tried, %d have the same ctime", r.Tried, r.Agreed))
+	}
+	if im.base.Len() > 0 && err == nil {
+		v.writes, err = w.writes(tree), w.checkCache(tree)
+	}
+	// The changelog of an idle master does not show that the lock of a dead writer has expired.
+	maps.DeleteFunc(tree.Locked, func(_ metadata.ChunkID, until uint32) bool { return int64(until)+skewSeconds < time.Now().Unix() })
+	return v, err
+}
+
+// walk follows the users for a few rounds, each shorter than the last. A directory that they move in the very last one
+// may be missing, and is then copied again by the next pass.
+func (im *Import) walk(ctx context.Context, r *refresh.Refresher, log *source.Log, v view) error {
+	im.do("asking MooseFS's master")
+	for n := 1; ; n++ {
+		err := r.Walk(ctx, v.Tree, v.top)
+		if errors.Is(err, refresh.ErrGone) {
+			return fmt.Errorf("%q has been removed in MooseFS; check --from", im.Source.Path())
+		}
+		if im.prepared = time.Now(); err != nil || im.behind || n == walks {
+			return err
+		}
+		live, err := im.Source.Version(ctx)
+		if err == nil {
+			err = log.Await(ctx, live, shortPatience)
+		}
+		if err != nil || !r.Marked() {
+			return err
+		}
+	}
+}
+
+// load reads the image and its lines. exact says that they end at the very version of the master.
+func (im *Import) load(ctx context.Context, w *watcher, r *refresh.Refresher, current bool) (_ *metadata.Tree, _ *source.Log, exact bool, err error) {
+	live, err := im.Source.Version(ctx)
+	if err == nil {
+		err = r.AskClasses(ctx)
+	}
+	if err != nil {
+		return nil, nil, false, err
+	}
+	tree, log, err := im.Metadata.Load(ctx, r.See, w.next-1, w.see)
 	if earlier := cmp.Or(im.next, im.base); err == nil && earlier.Len() > 0 && tree.Cluster != earlier.Cluster {
 		err = fmt.Errorf("the metadata in %s is of cluster %016X, but the earlier passes were of %016X; check --metadata",
 			im.Metadata, tree.Cluster, earlier.Cluster)
@@ -121,15 +208,13 @@ func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manif
 		err = im.errBehind(tree.Version, im.base.until, "what the last pass has read")
 	case im.behind && current:
 		err = im.errBehind(tree.Version, live, "the master")
-	case !first:
-		return tree, w.writes(tree), nil
 	}
-	return tree, manifest.Writes{}, err
+	return tree, log, !overtaken && !im.behind, err
 }
 
 // prepare makes im.next, in place of any other. inspect gets the tree, which is freed before the manifest is mapped.
-func (im *Import) prepare(ctx context.Context, current bool, inspect func(*metadata.Tree)) error {
-	id, err := im.store(ctx, current, inspect)
+func (im *Import) prepare(ctx context.Context, depth refresh.Depth, current bool, inspect func(view)) error {
+	id, err := im.store(ctx, depth, current, inspect)
 	debug.FreeOSMemory()
 	var next *pass
 	if err == nil {
@@ -137,6 +222,9 @@ func (im *Import) prepare(ctx context.Context, current bool, inspect func(*metad
 	}
 	if err == nil {
 		err = im.checkMount(next)
+	}
+	if err == nil {
+		err = im.checkHidden(next)
 	}
 	if err != nil {
 		next.close()
@@ -157,31 +245,43 @@ func newID(cluster uint64, top metadata.Ino) (id delta.UUID) {
 	return id
 }
 
+func (im *Import) checkSameSource(id delta.UUID, cluster uint64) error {
+	earlier := cmp.Or(cmp.Or(im.next, im.base).Snap.UUID, im.newest, id)
+	if !bytes.Equal(earlier[:sourceBytes], id[:sourceBytes]) {
+		return fmt.Errorf("the earlier passes were of another directory than %q of cluster %016X; check --from and --metadata, "+
+			"or begin again after 'varve import cancel'", im.Source.Path(), cluster)
+	}
+	return nil
+}
+
 // store returns the UUID of the new pass, also with an error if there may be files of it.
-func (im *Import) store(ctx context.Context, current bool, inspect func(*metadata.Tree)) (id delta.UUID, err error) {
+func (im *Import) store(ctx context.Context, depth refresh.Depth, current bool, inspect func(view)) (id delta.UUID, err error) {
 	im.do("reading the metadata")
 	defer debug.SetGCPercent(debug.SetGCPercent(20)) // a tree has few pointers, so collections are cheap
 	im.base.unload()
-	tree, writes, err := im.load(ctx, current)
+	v, err := im.look(ctx, depth, current)
 	if im.base.unload(); err != nil {
 		return id, err
 	}
-	im.prepared = time.Now()
-	top := tree.Resolve(im.Source.Path())
-	if tree.Attr(top).Kind != metadata.Dir {
-		return id, im.errOtherCluster(fmt.Sprintf("it has no directory %q", im.Source.Path()))
-	}
-	id = newID(tree.Cluster, top)
-	earlier := cmp.Or(cmp.Or(im.next, im.base).Snap.UUID, im.newest, id)
-	if !bytes.Equal(earlier[:sourceBytes], id[:sourceBytes]) {
-		return id, fmt.Errorf("the earlier passes were of another directory than %q of cluster %016X; check --from and --metadata, "+
-			"or import into a new directory", im.Source.Path(), tree.Cluster)
-	}
-	inspect(tree)
+	inspect(v)
 	im.do("storing the manifest")
-	asOf := time.Unix(int64(tree.Time), 0)
-	h := manifest.Header{Writes: writes, Snap: delta.Snap{UUID: id, Name: SnapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()}}
-	return id, im.state.create(id, func(w io.Writer) error { return manifest.Write(interruptible{ctx, w}, tree, top, h) })
+	id, asOf := newID(v.Cluster, v.top), time.Unix(int64(v.Time), 0)
+	h := manifest.Header{
+		Snap:   delta.Snap{UUID: id, Name: SnapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()},
+		Writes: v.writes, Asked: true, Tracked: im.base.proven() && !v.writes.Gap,
+	}
+	return id, im.state.create(id, func(w io.Writer) error { return manifest.Write(interruptible{ctx, w}, v.Tree, v.top, h) })
+}
+
+// checkHidden refuses a pass with bytes that the mount cannot read.
+func (im *Import) checkHidden(p *pass) error {
+	for i := manifest.Index(1); i < p.Len() && p.Entry(i).Parent == 0; i++ {
+		if e := p.Entry(i); (e.Kind == metadata.Dir || e.Size > 0) && im.Source.Hides(string(e.Name)) {
+			return fmt.Errorf("the mount shows a file of its own in place of %q; mount a directory above %q, and name this "+
+				"one there with --from, or rename it", e.Name, im.Source.Path())
+		}
+	}
+	return nil
 }
 
 // interruptible is a writer that ends with its context.

@@ -48,9 +48,11 @@ func TestReleasedState(t *testing.T) {
 var storedPass = delta.UUID{1}
 
 func writeState(t *testing.T, dir string) *pass {
-	round := recorded.Rounds()[0]
-	tree, err := recorded.Replay(round.Before, round.Log)
-	ok(t, err)
+	round := recorded.Rounds(3)[0]
+	tree := recorded.Image(round.After)
+	for l := range recorded.Lines(round.Log) { // for its time
+		tree.Observe(l)
+	}
 	s, err := openState(dir)
 	ok(t, err)
 	header := manifest.Header{Writes: manifest.Writes{Chunks: []metadata.ChunkID{7}, Files: []metadata.Ino{8}, Gap: true, Blind: true}}

@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
+	"github.com/varvefs/varve/internal/moosefs/parallel"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -49,21 +48,12 @@ func (im *Import) resolve(ctx context.Context, p *pass, i manifest.Index) (inode
 }
 
 func (im *Import) applySettings(ctx context.Context, entries []manifest.Index) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	var next atomic.Int64
-	var group sync.WaitGroup
-	for range min(setters, len(entries)) {
-		group.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(entries)) && ctx.Err() == nil; i = next.Add(1) - 1 {
-				if err := im.applySetting(ctx, entries[i]); err != nil {
-					fail(fmt.Errorf("setting the class and trash time of %q: %w", im.next.pathOf(entries[i]), err))
-				}
-			}
-		})
-	}
-	group.Wait()
-	return context.Cause(ctx)
+	return parallel.Each(ctx, setters, len(entries), func(ctx context.Context, i int) error {
+		if err := im.applySetting(ctx, entries[i]); err != nil {
+			return fmt.Errorf("setting the class and trash time of %q: %w", im.next.pathOf(entries[i]), err)
+		}
+		return nil
+	})
 }
 
 func (im *Import) applySetting(ctx context.Context, i manifest.Index) error {

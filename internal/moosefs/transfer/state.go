@@ -96,6 +96,9 @@ func (p *pass) forDiff() diff.Pass {
 	return diff.Pass{Manifest: p.Manifest, Flaws: p.flaws, Unload: p.unload}
 }
 
+// proven reports whether the bytes of the copy are those of the manifest, but for its flaws and later lines.
+func (p *pass) proven() bool { return p.Tracked || p.compared == p.Len() }
+
 func (p *pass) pathOf(i manifest.Index) string { return cmp.Or(strings.Join(p.Path(i), "/"), ".") }
 
 func (s *state) open(id delta.UUID) (_ *pass, err error) {
@@ -142,6 +145,7 @@ const (
 	flawUnreadable flaw = "unreadable" // inode, 0
 	flawStale      flaw = "stale"      // inode, index
 	final          flaw = "final"      // 0, 0: the source had not changed after this pass
+	comparedUntil  flaw = "compared"   // the entry before which all bytes were compared with MooseFS, 0
 	readUntil      flaw = "read"       // the master's version after the last read, 0
 )
 
@@ -155,11 +159,12 @@ type place struct {
 type flaws struct {
 	log *os.File
 
-	mu      sync.RWMutex
-	emptied map[metadata.Ino]flaw
-	stale   map[place]bool
-	until   uint64
-	isFinal bool
+	mu       sync.RWMutex
+	emptied  map[metadata.Ino]flaw
+	stale    map[place]bool
+	until    uint64
+	compared manifest.Index
+	isFinal  bool
 }
 
 // load drops a last line that a crash has cut.
@@ -192,6 +197,8 @@ func (f *flaws) note(what flaw, a, b uint64) {
 		f.isFinal = true
 	case readUntil:
 		f.until = max(f.until, a)
+	case comparedUntil:
+		f.compared = manifest.Index(a)
 	case flawStale:
 		f.stale[place{metadata.Ino(a), uint32(b)}] = true
 	default:

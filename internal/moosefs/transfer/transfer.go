@@ -5,7 +5,9 @@
 //	prepare.go   its manifest
 //	send.go      its records and bytes
 //	settings.go  classes, trash times and quotas, which no record carries
+//	compare.go   the check of all bytes
 //	finish.go    the last pass
+//	clear.go     the removal of the copy
 //	state.go     the directory
 //
 // An Import belongs to one goroutine. flaws.mu and pacer.mu are never held together.
@@ -28,6 +30,7 @@ import (
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 	"github.com/varvefs/varve/internal/moosefs/plan"
+	"github.com/varvefs/varve/internal/moosefs/refresh"
 	"github.com/varvefs/varve/internal/moosefs/source"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -38,7 +41,11 @@ const SnapPrefix = "import-"
 
 // Source is a *source.Mount.
 type Source interface {
+	refresh.Master
 	Path() string
+	Session() (uint32, error)
+	Top(*metadata.Tree) (metadata.Ino, error)
+	Hides(name string) bool
 	Version(context.Context) (uint64, error)
 	Stat(path []string) (ino metadata.Ino, ctime uint32, err error)
 	Read(ctx context.Context, c *source.Chunk, piece func([]byte)) error
@@ -54,12 +61,17 @@ type Config struct {
 
 	Limit     uint64 // bytes a second; 0: none
 	ReadAhead uint64 // bytes
-	Anew      bool   // without the manifest of the newest snapshot, all is copied again
+	Anew      bool   // without the manifest of the newest snapshot, the copy is removed and made again
+	Restart   bool   // an interrupted pass is dropped
+	Compare   bool   // all inodes are asked for, and all bytes are compared
 
 	// DefineClass creates a class. changed says that it had another definition in the last pass.
 	DefineClass func(ctx context.Context, c manifest.Class, changed bool) error
 	Planned     func(*plan.Plan) // is called before the first pass, and before the last
 	Passed      func(*Result)
+	Writers     func(mounts []string)             // that can still write; is called before the last pass copies anything
+	Comparing   func()                            // is called before all bytes are compared
+	Compared    func(bytes uint64, differing int) // chunks
 }
 
 // Result is about one pass.
@@ -67,6 +79,7 @@ type Result struct {
 	Time    time.Time // as of which the copy is
 	Resumed bool
 	Gap     bool // see manifest.Writes
+	Proven  bool // else Finish will compare all bytes
 	Behind  bool // the master had changes that the metadata lacks
 	Took    time.Duration
 
@@ -74,7 +87,6 @@ type Result struct {
 	Read, Shared     uint64   // bytes, by this attempt
 	Again            int      // files that were found moved or replaced when they were read
 	Unreadable       []string // paths
-	Writers          []string // mounts of MooseFS that could write when the pass began; none for one that was resumed
 }
 
 // Import is a Config at work.
@@ -87,8 +99,10 @@ type Import struct {
 	start  delta.Position
 	newest delta.UUID // of the mirror's newest snapshot, also if its state is lost
 
-	prepared time.Time // when the last manifest was current
-	behind   bool      // or it never was
+	prepared  time.Time // when the last manifest was current
+	behind    bool      // or it never was
+	announced bool      // the plan of the last pass
+	named     []string  // the writers
 
 	doing             atomic.Pointer[string]
 	done, total, rate atomic.Uint64
@@ -131,14 +145,16 @@ func (im *Import) attach(ctx context.Context, t *receive.Target) error {
 	im.do("reading the state")
 	if m.Newest != nil {
 		im.newest = m.Newest.UUID
-		if base, err := im.state.open(m.Newest.UUID); err == nil {
+		if strings.HasPrefix(m.Newest.Name, emptySnap) {
+			im.base.Snap = delta.Snap{UUID: m.Newest.UUID, Name: m.Newest.Name}
+		} else if base, err := im.state.open(m.Newest.UUID); err == nil {
 			im.base = base
 		} else if !im.Anew {
 			return fmt.Errorf("the state of the last pass cannot be read (%w); run the command on the host and with the --state "+
-				"of that pass, or copy everything again with --anew", err)
+				"of that pass, or give --anew, which removes the copy and makes it again", err)
 		}
 	}
-	if r := m.Receipt; r != nil && r.Base.UUID == im.base.Snap.UUID {
+	if r := m.Receipt; r != nil && r.Base.UUID == im.base.Snap.UUID && !im.Restart {
 		im.next, _ = im.state.open(r.Snap.UUID) // without it the master takes that pass back
 		im.start = r.Start
 	}
@@ -154,25 +170,52 @@ func (im *Import) Run(ctx context.Context, t *receive.Target) error {
 		return err
 	}
 	defer pull.Reporting(ctx, t, im.Progress)()
-	_, err := im.pass(ctx, false)
+	if im.Compare {
+		if err := im.compareAnew(ctx, false); err != nil {
+			return err
+		}
+	}
+	_, err := im.pass(ctx, refresh.Touched, false)
 	return err
 }
 
-// pass makes im.next the base. The last one insists on current metadata.
-func (im *Import) pass(ctx context.Context, last bool) (*Result, error) {
+// begin makes im.next. The last pass insists on current metadata.
+func (im *Import) begin(ctx context.Context, depth refresh.Depth, last bool) error {
+	var p *plan.Plan
+	var mounts []string
+	err := im.prepare(ctx, depth, last, func(v view) {
+		if mounts = writers(v.Mounts, nil); last && !im.announced || im.base.Len() == 0 {
+			p = plan.Make(v.Tree, v.top, im.Source.Path())
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if p != nil {
+		im.Planned(p)
+	}
+	if last && len(mounts) > 0 && !slices.Equal(mounts, im.named) {
+		im.Writers(mounts)
+		im.named = mounts
+	}
+	if im.announced = im.announced || last; im.newest.IsZero() || !im.base.Snap.UUID.IsZero() {
+		return nil
+	}
+	im.do("removing the old copy") // whose state is lost
+	im.base.Snap, err = empty(ctx, im.Site, im.Dir, im.target, im.newest)
+	return err
+}
+
+// pass makes im.next the base.
+func (im *Import) pass(ctx context.Context, depth refresh.Depth, last bool) (*Result, error) {
 	// If the mount has nothing of an interrupted pass, either the options are wrong or that pass is of no more use.
 	began, res := time.Now(), &Result{Resumed: im.next != nil && im.checkMount(im.next) == nil}
 	if !res.Resumed {
-		var p *plan.Plan
-		if err := im.prepare(ctx, last, func(t *metadata.Tree) {
-			if res.Writers = writers(t.Mounts, nil); last || im.base.Len() == 0 {
-				p = plan.Make(t, im.Source.Path())
-			}
-		}); err != nil {
+		if err := im.begin(ctx, depth, last); err != nil {
 			return nil, err
-		} else if p != nil {
-			im.Planned(p)
 		}
+	} else if _, err := im.Source.Version(ctx); err != nil {
+		return nil, err
 	}
 	im.do("comparing")
 	total, err := im.count(ctx, res)
@@ -191,8 +234,9 @@ func (im *Import) pass(ctx context.Context, last bool) (*Result, error) {
 	im.base, im.next = im.next, nil
 	im.base.sumUp(res)
 	res.Time, res.Gap, res.Behind = time.Unix(int64(im.base.Time), 0), im.base.Writes.Gap, im.behind
+	res.Proven = im.base.proven()
 	im.do("removing the previous pass")
-	if err := errors.Join(im.state.keepOnly(im.base.Snap.UUID), im.dropSnaps(ctx, im.base.Snap.UUID)); err != nil {
+	if err := errors.Join(im.state.keepOnly(im.base.Snap.UUID), dropSnaps(ctx, im.Site, im.Dir, im.base.Snap.UUID)); err != nil {
 		return nil, err
 	}
 	res.Took = time.Since(began)
@@ -222,21 +266,21 @@ func (im *Import) count(ctx context.Context, res *Result) (bytes uint64, err err
 }
 
 // dropSnaps removes the snapshots of passes but one, unless the operator holds them.
-func (im *Import) dropSnaps(ctx context.Context, keep delta.UUID) error {
-	snaps, err := im.Dir.Snaps(ctx)
+func dropSnaps(ctx context.Context, site *pull.Site, dir mirror.Dir, keep delta.UUID) error {
+	snaps, err := dir.Snaps(ctx)
 	snaps = slices.DeleteFunc(snaps, func(s wire.SnapInfo) bool {
 		return !strings.HasPrefix(s.Name, SnapPrefix) || !s.Received || s.UUID == keep || len(s.Holds) > 0
 	})
 	if err != nil || len(snaps) == 0 {
 		return err
 	}
-	tool, err := im.Site.Tool(ctx)
+	tool, err := site.Tool(ctx)
 	if err != nil {
 		return err
 	}
 	defer tool.Close()
 	for _, s := range snaps {
-		if err := tool.Target(im.Dir.Ino).RemoveSnaps(ctx, s.ID); err != nil && !errors.Is(err, status.Busy) {
+		if err := tool.Target(dir.Ino).RemoveSnaps(ctx, s.ID); err != nil && !errors.Is(err, status.Busy) {
 			return err
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -42,6 +42,7 @@ type move struct {
 	tool    *admin.Client
 	config  Config
 	last    *Result
+	events  []string
 }
 
 func newMove(t *testing.T, seed uint64) *move {
@@ -53,7 +54,9 @@ func newMove(t *testing.T, seed uint64) *move {
 	ok(t, receive.Set(bg, mirror.Dir{Client: m.cluster.Client(t), Ino: inode.Root}, wire.MirrorSettings{}))
 	m.config = Config{
 		Metadata: source.Directory(m.dir), Source: m.moose, State: t.TempDir(), Planned: func(*plan.Plan) {},
-		Passed: func(r *Result) { m.last = r },
+		Passed:  func(r *Result) { m.last, m.events = r, append(m.events, "pass") },
+		Writers: func(mounts []string) { m.events = append(m.events, mounts...) }, Comparing: func() {},
+		Compared: func(_ uint64, differing int) { m.events = append(m.events, fmt.Sprint(differing, " differ")) },
 		DefineClass: func(ctx context.Context, c manifest.Class, _ bool) error {
 			args := wire.EditClassArgs{Action: wire.ClassCreate, Name: c.Name, Update: wire.ClassUpdate{Keep: new("1")}}
 			_, _ = m.tool.Target(inode.Root).EditClass(ctx, args) // it may exist
@@ -86,17 +89,24 @@ func (m *move) finish(o Ending) error {
 }
 
 func (m *move) setOnRead(f func()) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.Lock()
+	defer m.Unlock()
 	m.onRead = f
 }
 
-// busyPass is a pass during which the source changes, and which is interrupted up to twice.
-func (m *move) busyPass() {
+// busyPass is a pass during which the source may play a round, and which is interrupted up to twice.
+func (m *move) busyPass(r recorded.Round) {
+	sometimes := func(metadata.Ino) {
+		if m.rand.IntN(200) == 0 {
+			m.play(r)
+		}
+	}
+	m.OnAsk = sometimes
+	defer func() { m.OnAsk = nil }()
 	for attempt := 0; ; attempt++ {
 		ctx, cancel := context.WithCancel(bg)
 		m.setOnRead(func() {
-			if m.playLocked(m.rand.IntN(8)); attempt < 2 && m.rand.IntN(40) == 0 {
+			if sometimes(0); attempt < 2 && m.rand.IntN(40) == 0 {
 				cancel()
 			}
 		})
@@ -122,32 +132,32 @@ func (m *move) wantSame(finished bool) {
 	}
 	var walk func(path string, from metadata.Ino, to inode.Attr)
 	walk = func(path string, from metadata.Ino, to inode.Attr) {
-		a, kind := m.tree.Attr(from), manifest.KindOf(m.tree.Attr(from).Kind)
-		if first, seen := twins[from]; seen && first != to.Ino || kind != inode.Dir && int(to.Nlink) != m.tree.Links(from) {
+		a, kind := m.Tree.Attr(from), manifest.KindOf(m.Tree.Attr(from).Kind)
+		if first, seen := twins[from]; seen && first != to.Ino || kind != inode.Dir && int(to.Nlink) != m.Tree.Links(from) {
 			m.Fatalf("%q has other links", path)
 		}
 		twins[from] = to.Ino
-		want := fmt.Sprint(kind, m.tree.Mode(from), a.Uid, a.Gid, a.Flags.Of(kind), a.Mtime, m.tree.Rdev(from))
+		want := fmt.Sprint(kind, m.Tree.Mode(from), a.Uid, a.Gid, a.Flags.Of(kind), a.Mtime, m.Tree.Rdev(from))
 		got := fmt.Sprint(to.Kind, to.Mode, to.Uid, to.Gid, to.Extra, to.Mtime/1e9, to.Rdev)
 		if a.Kind.HasClass() {
 			name := classNames[to.Class]
 			if to.Class == 0 {
 				name = fmt.Sprint(to.Goal)
 			}
-			want, got = fmt.Sprintln(want, m.tree.Classes[a.Class].Name, 3600*uint32(a.TrashHours)), fmt.Sprintln(got, name, to.Trash)
+			want, got = fmt.Sprintln(want, manifest.ClassOf(m.Tree.Classes[a.Class]).Name, 3600*uint32(a.TrashHours)), fmt.Sprintln(got, name, to.Trash)
 		}
 		if got != want {
 			m.Fatalf("%q is %s, want %s", path, got, want)
 		}
 		m.wantContent(c, path, from, &to)
-		if q, has := m.tree.Quotas[from]; has && finished {
+		if q, has := m.Tree.Quotas[from]; has && finished {
 			info, err := m.tool.Target(to.Ino).Quota(bg, admin.QuotaOf{})
 			if err != nil || info.Soft["length"] != q.Soft[1] || info.Hard["inodes"] != q.Hard[0] || info.Grace != q.Grace {
 				m.Fatalf("%q has the quota %+v, %v", path, info, err)
 			}
 		}
 		names := uint64(0)
-		for name, child := range m.tree.Children(from) {
+		for name, child := range m.Tree.Children(from) {
 			n, err := c.Lookup(bg, to.Ino, string(name))
 			ok(m.T, err)
 			walk(path+"/"+string(name), child, n.Attr)
@@ -163,7 +173,7 @@ func (m *move) wantSame(finished bool) {
 }
 
 func (m *move) wantContent(c *client.Client, path string, from metadata.Ino, to *inode.Attr) {
-	xattrs := m.tree.Xattrs(from)
+	xattrs := m.Tree.Xattrs(from)
 	if list, err := c.ListXattr(bg, to.Ino); err != nil || bytes.Count(list, []byte{0}) != len(xattrs) {
 		m.Fatalf("%q has the attributes %q, %v", path, list, err)
 	}
@@ -173,7 +183,7 @@ func (m *move) wantContent(c *client.Client, path string, from metadata.Ino, to 
 		}
 	}
 	if to.Kind == inode.Symlink {
-		if target, err := c.Readlink(bg, to.Ino); err != nil || string(target) != m.tree.Target(from) {
+		if target, err := c.Readlink(bg, to.Ino); err != nil || string(target) != m.Tree.Target(from) {
 			m.Fatalf("%q has another target: %v", path, err)
 		}
 	}
@@ -183,7 +193,7 @@ func (m *move) wantContent(c *client.Client, path string, from metadata.Ino, to 
 	f, err := c.OpenFile(bg, to.Ino, uint32(os.O_RDONLY))
 	ok(m.T, err)
 	defer f.Close()
-	size, chunks := m.tree.Attr(from).Size, m.tree.AppendChunks(nil, from)
+	size, chunks := m.Tree.Attr(from).Size, m.Tree.AppendChunks(nil, from)
 	for index := uint32(0); manifest.Within(size, index) > 0; index++ {
 		chunks = append(chunks, 0)
 		want := m.head(chunks[index])[:min(headBytes, manifest.Within(size, index))]
@@ -197,22 +207,19 @@ func (m *move) wantContent(c *client.Client, path string, from metadata.Ino, to 
 	}
 }
 
-// TestRecordedUsers has passes at random points of the recorded changelog, which goes on while they read.
+// TestRecordedUsers has passes before and after the recorded rounds, and some that a round overtakes.
 func TestRecordedUsers(t *testing.T) {
-	for seed := range seeds.Of(t, 1) {
+	for seed := range seeds.Of(t, len(recorded.Majors)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newMove(t, seed)
-			for i, r := range recorded.Rounds() {
-				m.restart(r.Before, r.Log, uint64(i)%2 == seed%2)
-				for range 2 {
-					m.play(1 + m.rand.IntN(bytes.Count(r.Log, []byte("\n"))/2))
-					m.busyPass()
+			for i, r := range recorded.Rounds(recorded.Majors[seed%2]) {
+				if m.restart(r.Before, m.rand.IntN(2) == 0); i > 0 && m.rand.IntN(3) > 0 {
+					m.busyPass(r)
 				}
-				if i == 1 {
-					ok(t, m.run(bg))
-					m.wantSame(false)
+				if m.play(r); i < 2 && m.rand.IntN(3) == 0 { // the next pass may find no lines of this round
+					continue
 				}
-				m.play(math.MaxInt)
+				m.busyPass(r)
 			}
 			ok(t, m.finish(Ending{}))
 			m.wantSame(true)
@@ -226,7 +233,7 @@ func TestRecordedUsers(t *testing.T) {
 // newLoneMove has the file f with chunk 1, which a mount has open.
 func newLoneMove(t *testing.T) *move {
 	m := newMove(t, 1)
-	m.restart([]byte("MFSM NEW"), nil, false)
+	m.restart([]byte("MFSM NEW"), false)
 	m.do("SETMETAID(1)", "SESADD(#1,1,8,0000,0,0,999,999,1,9,0,4294967295,0x00000000,167772161,/mnt/work):1",
 		"CREATE(1,f,1,438,18,7,7,0):2", "ACQUIRE(1,2)", "WRITE(2,0,1,0):1", "LENGTH(2,100,0)", "UNLOCK(1)")
 	return m
@@ -294,22 +301,143 @@ func TestChunkThatReturnsIsCopiedAgain(t *testing.T) {
 
 // A master that stops may drop the last lines of its changelog. Its image has their changes.
 func TestLinesLostAtARestart(t *testing.T) {
-	m, rounds := newMove(t, 1), recorded.Rounds()
-	m.restart(rounds[0].Before, rounds[0].Log, false)
-	m.play(bytes.Count(rounds[0].Log, []byte("\n")) / 2)
+	m, rounds := newMove(t, 1), recorded.Rounds(3)
+	m.restart(rounds[0].Before, false)
+	m.play(rounds[0])
 	ok(t, m.run(bg))
-	logged, err := os.Stat(m.dir + "/changelog.0.mfs")
-	ok(t, err)
-	m.play(math.MaxInt)
-	ok(t, os.Truncate(m.dir+"/changelog.0.mfs", logged.Size()))
-	m.restart(rounds[1].Before, rounds[1].Log, true)
-	m.play(100)
-	if ok(t, m.run(bg)); !m.last.Gap {
+	m.restart(rounds[1].Before, true)
+	m.play(rounds[1])
+	ok(t, os.Truncate(m.dir+"/changelog.0.mfs", 0))
+	m.restart(rounds[2].Before, true)
+	for ino := range m.Tree.Highest() { // some of these writes have moved no ctime
+		if chunks := m.Tree.AppendChunks(nil, ino); len(chunks) > 0 {
+			m.writes[chunks[0]]++
+		}
+	}
+	if ok(t, m.run(bg)); !m.last.Gap || m.last.Proven {
 		t.Error("the gap was not noticed")
 	}
-	m.play(math.MaxInt)
+	if ok(t, m.run(bg)); m.last.Proven {
+		t.Error("the gap was forgotten")
+	}
+	ctx, cancel := context.WithCancel(bg)
+	m.setOnRead(cancel)
+	m.fails(m.with(func(im *Import, target *receive.Target) error { return im.Finish(ctx, target, Ending{}) }), "canceled")
 	ok(t, m.finish(Ending{}))
 	m.wantSame(true)
+}
+
+func TestCompareMendsBytesAndAttributes(t *testing.T) {
+	m := newSmallMove(t)
+	ok(t, m.run(bg))
+	m.writes[1]++
+	recorded.Edit(m.Tree, 2, func(in *metadata.Inode) { in.TrashHours = 5 })
+	m.config.Compare, m.lost = true, 1
+	m.fails(m.run(bg), `cannot be compared`)
+	m.lost, m.events = 0, nil
+	if ok(t, m.run(bg)); fmt.Sprint(m.events) != "[pass 2 differ pass]" {
+		t.Error(m.events)
+	}
+	m.wantSame(false)
+}
+
+// Version 0.5.0 may have misread a line, and has not stored whether there were gaps.
+func TestImportThatAnOlderVersionHasBegun(t *testing.T) {
+	m := newLoneMove(t)
+	ok(t, m.run(bg))
+	path, _ := filepath.Glob(m.config.State + "/*" + manifestSuffix)
+	b, err := os.ReadFile(path[0])
+	ok(t, err)
+	old, err := manifest.Open(b)
+	ok(t, err)
+	var rewritten bytes.Buffer
+	ok(t, manifest.Write(&rewritten, m.Tree, metadata.Root, manifest.Header{Snap: old.Snap}))
+	ok(t, os.WriteFile(path[0], rewritten.Bytes(), 0o600))
+	m.writes[1]++
+	recorded.Edit(m.Tree, 2, func(in *metadata.Inode) { in.TrashHours = 5 })
+	ok(t, m.finish(Ending{}))
+	m.wantSame(true)
+}
+
+func TestMountThatMayHaveFormerChunks(t *testing.T) {
+	m := newSmallMove(t)
+	ok(t, m.run(bg))
+	acquire := fmt.Sprintf("ACQUIRE(%d,2)", ownSession)
+	m.do(acquire, "LENGTH(2,0,1)", "APPEND(2,3,0,0)")
+	m.fails(m.run(bg), "mount it again")
+	m.do(fmt.Sprintf("RELEASE(%d,2)", ownSession), acquire)
+	ok(t, m.run(bg))
+}
+
+func TestNamesThatAreHidden(t *testing.T) {
+	m := newLoneMove(t)
+	m.hidden = "f"
+	m.fails(m.run(bg), `in place of "f"`)
+	m.hidden = ""
+	ok(t, m.run(bg))
+	m.do("CREATE(1,.snapshot,2,511,18,0,0,0):3", "SETTRASHTIME(3,0,0,0):1,0,0")
+	ok(t, m.finish(Ending{}))
+	m.wantSame(true)
+}
+
+// interrupt leaves a pass that has begun.
+func (m *move) interrupt() {
+	ctx, cancel := context.WithCancel(bg)
+	m.setOnRead(cancel)
+	m.fails(m.run(ctx), "canceled")
+}
+
+func TestRestartDropsAPass(t *testing.T) {
+	m := newLoneMove(t)
+	m.interrupt()
+	m.do("MOVE(1,f,1,g):2")
+	m.config.Restart = true
+	if ok(t, m.run(bg)); m.last.Resumed {
+		t.Error("the pass was resumed")
+	}
+	m.wantSame(false)
+}
+
+func (m *move) wantSnaps(want string) {
+	m.Helper()
+	list, err := m.tool.Target(inode.Root).Snaps(bg, false)
+	ok(m.T, err)
+	var names []string
+	for _, s := range list.Snaps {
+		names = append(names, s.Name)
+	}
+	if got := strings.Join(names, " "); got != want {
+		m.Fatalf("the snapshots are %q, want %q", got, want)
+	}
+}
+
+func TestAnewRemovesTheCopyFirst(t *testing.T) {
+	m := newLoneMove(t)
+	ok(t, m.run(bg))
+	m.config.State, m.config.Anew = t.TempDir(), true
+	m.interrupt()
+	m.wantSnaps(emptySnap)
+	if ok(t, m.run(bg)); !m.last.Resumed {
+		t.Error("the pass has begun again")
+	}
+	m.wantSame(false)
+}
+
+func TestCancel(t *testing.T) {
+	for _, passes := range []int{0, 1} {
+		m := newLoneMove(t)
+		for range passes {
+			ok(t, m.run(bg))
+		}
+		m.do("WRITE(2,0,0,0):1", "UNLOCK(1)")
+		m.interrupt()
+		ok(t, m.with(func(im *Import, _ *receive.Target) error { return Cancel(bg, im.Site, im.Dir, true, im.State) }))
+		m.wantSnaps("")
+		_, err := m.cluster.Client(t).Make(bg, wire.Make{Parent: inode.Root, Name: "f", What: inode.Dir})
+		if _, left := os.Stat(m.config.State); err != nil || left == nil {
+			t.Errorf("the directory is not empty and writable (%v), or the state is left", err)
+		}
+	}
 }
 
 func TestFinishRefuses(t *testing.T) {
@@ -324,10 +452,11 @@ func TestFinishRefuses(t *testing.T) {
 	m.lost = 0
 	m.setOnRead(func() { m.do("WRITE(2,0,0,0):1", "UNLOCK(1)") })
 	m.fails(m.finish(Ending{}), `"f" (user 7), "g" (user 7)`+"\n"+`these mounts have them open: 10.0.0.1 "/mnt/work"`)
-	m.setOnRead(func() { m.do("ACCESS(1)", "AMTIME(2,99,3,3)") })
+	m.events = nil
+	m.setOnRead(func() { m.do("ACCESS(1)", fmt.Sprintf("AMTIME(2,99,0,%d)", m.Tree.Attr(2).Ctime), "UNLOCK(99)") })
 	ok(t, m.finish(Ending{}))
-	if got := fmt.Sprint(m.last.Writers); got != `[10.0.0.1 "/mnt/work"]` {
-		t.Errorf("the idle writers are %s", got)
+	if got := fmt.Sprint(m.events); got != `[10.0.0.1 "/mnt/work" pass]` {
+		t.Errorf("the idle writers were not named first: %s", got)
 	}
 	m.wantSame(true)
 }
@@ -344,9 +473,9 @@ func TestPromotionIsNoFinish(t *testing.T) {
 func TestSourceThatWasSetBack(t *testing.T) {
 	m := newSmallMove(t)
 	ok(t, m.run(bg))
-	m.restart([]byte("MFSM NEW"), nil, false)
-	m.tree.Time = 500
-	for m.do("SETMETAID(1)"); m.tree.Version < 20; {
+	m.restart([]byte("MFSM NEW"), false)
+	m.Tree.Time = 500
+	for m.do("SETMETAID(1)"); m.Tree.Version < 20; {
 		m.do("ACCESS(1)")
 	}
 	m.fails(m.run(bg), "was set back")
@@ -354,8 +483,8 @@ func TestSourceThatWasSetBack(t *testing.T) {
 
 func TestWrongMetadataAndLostState(t *testing.T) {
 	m, other := newSmallMove(t), newMoose(t, 1)
-	other.restart([]byte("MFSM NEW"), nil, false)
-	other.tree.Time = 500
+	other.restart([]byte("MFSM NEW"), false)
+	other.Tree.Time = 500
 	other.do("SETMETAID(2)", "CREATE(1,f,1,438,18,7,7,0):2")
 	m.config.Metadata = source.Directory(other.dir)
 	m.fails(m.run(bg), "another cluster than the mount")

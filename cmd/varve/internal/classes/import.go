@@ -101,8 +101,8 @@ func ReadEntries(name string) ([]Entry, error) {
 	return entries, nil
 }
 
-// OfMooseFS3 returns a class of which definition is the rest of its line in 'mfslistsclass -l'.
-func OfMooseFS3(name, definition string) Entry {
+// OfMooseFS returns a class of which definition has the fields of 'mfslistsclass -l', in the one line of MooseFS 3.
+func OfMooseFS(name, definition string) Entry {
 	entries, err := parseListing("class : " + definition) // a name may have any bytes
 	if err != nil {
 		return Entry{Name: name, Err: err}

@@ -40,24 +40,24 @@ var errInUse = errors.New("the directory is writable and not empty; name a new o
 func ImportCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "import", Short: "move in from a MooseFS that is in use",
-		Long: `Move in from a MooseFS 3 that is in use. Names and attributes come from the image and the changelogs of its master, and
-bytes through a mount. MooseFS is only read.`,
+		Long: `Move in from a MooseFS 3 or 4 that is in use. The image of its master has the names and attributes, and the changelogs say
+which were touched since. Those come through a mount, as the bytes do. MooseFS is only read.`,
 		Example: `  varve import plan   --metadata /var/lib/mfs
   varve import run    --metadata /var/lib/mfs --from /mnt/mfs /mnt/varve   # again and again
   varve import finish --metadata /var/lib/mfs --from /mnt/mfs /mnt/varve   # after the last writer has stopped
   varve import verify --from /mnt/mfs /mnt/varve`,
 	}
-	c.AddCommand(importPlanCommand(), importRunCommand(), importFinishCommand(), importVerifyCommand())
+	c.AddCommand(importPlanCommand(), importRunCommand(), importFinishCommand(), importVerifyCommand(), importCancelCommand())
 	return c
 }
 
 // importing is a run of 'import run' or 'import finish'.
 type importing struct {
 	*call
-	metadata, from, state string
-	limit, readAhead      *uint64
-	anew                  bool
-	ending                transfer.Ending
+	metadata, from, state  string
+	limit, readAhead       *uint64
+	anew, restart, compare bool
+	ending                 transfer.Ending
 
 	last       *transfer.Result
 	showStatus func() (end func())
@@ -71,12 +71,23 @@ func (im *importing) command(use, short, long string, run func() error) *cobra.C
 	})
 	c.Flags().StringVar(&im.metadata, "metadata", "", metadataHelp)
 	c.Flags().StringVar(&im.from, "from", "", fromHelp)
-	c.Flags().StringVar(&im.state, "state", "/var/lib/varve/import", "local `directory` for what one pass leaves to the next")
-	c.Flags().BoolVar(&im.anew, "anew", false, "if that state is lost, copy everything again")
+	addStateFlag(c, &im.state)
+	c.Flags().BoolVar(&im.anew, "anew", false, "if the state is lost, remove the copy and make it again")
+	c.Flags().BoolVar(&im.restart, "restart", false, "drop a pass that was interrupted or has failed, and begin a new one")
+	c.Flags().BoolVar(&im.compare, "compare", false, "read all data on both sides, and copy again what differs")
 	addLimitFlag(c, &im.limit)
 	optional(c, &im.readAhead, "read-ahead", "`size` of what is read ahead; each 64MiB keep one more disk busy (default 512MiB)", parseReadAhead)
 	require(c, "metadata", "from")
 	return c
+}
+
+func addStateFlag(c *cobra.Command, state *string) {
+	c.Flags().StringVar(state, "state", "/var/lib/varve/import", "local `directory` for what one pass leaves to the next")
+}
+
+// stateDir is the part of --state for the call's directory.
+func (c *call) stateDir(state string) string {
+	return filepath.Join(state, fmt.Sprintf("%s-%d", c.Client.Cluster(), c.dir.Ino))
 }
 
 func require(c *cobra.Command, flags ...string) {
@@ -109,6 +120,10 @@ last complete pass.
 		err := im.with(func(imp *transfer.Import) error {
 			return im.claimed(func(t *receive.Target) error { return imp.Run(im.ctx, t) })
 		})
+		if err == nil && !im.last.Proven {
+			im.warn("writes may have been missed, so 'varve import finish' will read all data on both sides; to keep that out of " +
+				"the downtime, run this command once with --compare")
+		}
 		if err == nil && len(im.last.Unreadable) > 0 {
 			return errors.New("MooseFS cannot read the files above, so they are empty and have mode 0; each pass tries them again")
 		}
@@ -117,8 +132,9 @@ last complete pass.
 }
 
 func importFinishCommand() *cobra.Command {
-	const long = `It refuses if MooseFS changes meanwhile, and names the files and mounts. Otherwise it makes the directory writable, and
-sets the quotas. --metadata must be the directory of a master or metalogger that runs, and no copy.
+	const long = `It names the mounts that can still write, and compares every directory with MooseFS; after a gap in the changelogs also
+all data. It refuses if MooseFS changes meanwhile, and names the files and mounts. Otherwise it makes the directory
+writable, and sets the quotas. --metadata must be the directory of a master or metalogger that runs, and no copy.
 
 `
 	var im importing
@@ -141,10 +157,6 @@ func (im *importing) finish() error {
 		return errors.New("MooseFS cannot read the files above; bring their chunkservers back, mend them with mfsfilerepair, " +
 			"remove them, or give --skip-unreadable")
 	}
-	if err == nil && im.last != nil && len(im.last.Writers) > 0 {
-		im.warn("these mounts could write to MooseFS a moment ago, and nothing that they write is copied any more: %s; "+
-			"check with 'mfscli -SMS' that all active ones are read-only", strings.Join(im.last.Writers, ", "))
-	}
 	if err == nil {
 		im.say("the import is finished, and %s is writable; 'varve import verify' compares it with MooseFS", output.Printable(im.path))
 	}
@@ -158,6 +170,9 @@ func (im *importing) with(work func(*transfer.Import) error) (err error) {
 		return err
 	}
 	defer mount.Close()
+	if _, err := mount.Version(im.ctx); err != nil {
+		return err
+	}
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 { // the metadata takes what it needs
 		debug.SetMemoryLimit(memory.Available() / 4 * 3)
 	}
@@ -176,7 +191,8 @@ func (im *importing) with(work func(*transfer.Import) error) (err error) {
 	}
 	imp, err := transfer.Open(transfer.Config{
 		Metadata: source.Directory(im.metadata), Source: mount, Site: &im.Site, Dir: im.dir, Anew: im.anew,
-		State: filepath.Join(im.state, fmt.Sprintf("%s-%d", im.Client.Cluster(), im.dir.Ino)),
+		Restart: im.restart, Compare: im.compare, State: im.stateDir(im.state),
+		Writers: im.nameWriters, Comparing: im.comparing, Compared: im.compared,
 		Limit: valueOr(im.limit, 0), ReadAhead: valueOr(im.readAhead, uint64(min(defaultReadAhead, memory.Available()/8))),
 		DefineClass: im.defineClass, Passed: im.passed, Planned: func(p *plan.Plan) {
 			defer im.hideStatus()()
@@ -201,9 +217,13 @@ func (im *importing) hideStatus() (show func()) {
 	return func() { im.endStatus = im.showStatus() }
 }
 
+func isImport(m *wire.Mirror) bool {
+	ours := func(name string) bool { return strings.HasPrefix(name, transfer.SnapPrefix) }
+	return m.Source == "" && (m.Newest == nil || ours(m.Newest.Name)) && (m.Receipt == nil || ours(m.Receipt.Snap.Name))
+}
+
 // claimed makes the directory a mirror, if it is none yet, and claims that.
 func (im *importing) claimed(work func(*receive.Target) error) error {
-	ours := func(name string) bool { return strings.HasPrefix(name, transfer.SnapPrefix) }
 	if m := im.found; m == nil {
 		if _, used, err := im.contents(); err != nil {
 			return err
@@ -213,7 +233,7 @@ func (im *importing) claimed(work func(*receive.Target) error) error {
 		if err := receive.Set(im.ctx, im.dir, wire.MirrorSettings{}); err != nil {
 			return err
 		}
-	} else if m.Source != "" || m.Newest != nil && !ours(m.Newest.Name) || m.Receipt != nil && !ours(m.Receipt.Snap.Name) {
+	} else if !isImport(m) {
 		return errors.New("the directory is a mirror of something else; name a new or empty one")
 	}
 	t, err := receive.Claim(im.ctx, im.dir, false)
@@ -241,10 +261,15 @@ func (im *importing) failedPass(t *receive.Target, cause error) error {
 	defer cancel()
 	m, err := t.Mirror(ctx)
 	switch {
+	case errors.Is(err, status.Perm):
+		return errors.New("another command has called the import off, or taken it over; see 'varve mirror status'")
 	case err != nil:
 	case m.Receipt != nil:
 		im.found = m
-		return fmt.Errorf("%w\nthe same command resumes this pass", cause)
+		if im.restart {
+			return fmt.Errorf("%w\nthe same command without --restart resumes this pass", cause)
+		}
+		return fmt.Errorf("%w\nthe same command resumes this pass; --restart drops it and begins a new one", cause)
 	case m.Newest != nil:
 		im.found = m
 	case im.found == nil:
@@ -261,7 +286,7 @@ func (im *importing) defineClass(ctx context.Context, c manifest.Class, changed 
 		return err
 	}
 	defer tool.Close()
-	entry := classes.OfMooseFS3(c.Name, c.Definition)
+	entry := classes.OfMooseFS(c.Name, c.Definition)
 	switch outcome, err := entry.Import(ctx, tool.Target(im.Client.Root()), false); {
 	case err != nil:
 		return fmt.Errorf("class %s cannot be imported: %w; rename or change it with mfsscadmin", output.Printable(c.Name), err)
@@ -275,12 +300,28 @@ func (im *importing) defineClass(ctx context.Context, c manifest.Class, changed 
 	return nil
 }
 
+func (im *importing) nameWriters(mounts []string) {
+	defer im.hideStatus()()
+	im.warn("these mounts can still write to MooseFS, and nothing that they write after this command is copied: %s; check with "+
+		"'mfscli -SMS' that all active ones are read-only. Until the directory is writable, Ctrl-C does no harm", strings.Join(mounts, ", "))
+}
+
+func (im *importing) comparing() {
+	defer im.hideStatus()()
+	im.say("comparing all data with MooseFS; after Ctrl-C the same command goes on with that")
+}
+
+func (im *importing) compared(bytes uint64, differing int) {
+	defer im.hideStatus()()
+	im.say("%s compared; chunks to copy again: %d", units.Bytes(bytes), differing)
+}
+
 func (im *importing) passed(r *transfer.Result) {
 	defer im.hideStatus()()
 	im.last = r
 	if r.Gap {
-		im.warn("the changelogs did not reach back to the last pass, so each file with a new ctime was copied whole; raise " +
-			"BACK_LOGS in mfsmaster.cfg")
+		im.warn("the changelogs lack lines since the last pass, so each file with a new ctime was copied whole; raise " +
+			"BACK_LOGS, and set CHANGELOG_SAVE_MODE = 1 before you restart the master")
 	}
 	if r.Behind {
 		im.warn("%s lacks the newest changes of MooseFS; check that its metalogger runs", output.Printable(im.metadata))

@@ -27,7 +27,7 @@ func importPlanCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			debug.SetGCPercent(20) // a tree has few pointers, so collections are cheap
 			end := output.Progress("reading the metadata", nil)
-			tree, _, err := source.Directory(dir).Load(c.Context(), math.MaxUint64, nil)
+			tree, _, err := source.Directory(dir).Load(c.Context(), (*metadata.Tree).Estimate, math.MaxUint64, nil)
 			if end(); c.Context().Err() != nil {
 				return errors.New("interrupted")
 			} else if err != nil {
@@ -35,11 +35,15 @@ func importPlanCommand() *cobra.Command {
 			}
 			top := path.Join(append([]string{"/"}, args...)...)
 			if tree.Attr(tree.Resolve(top)).Kind != metadata.Dir {
-				return fmt.Errorf("MooseFS has no directory %s; give its path from the top of MooseFS, without a mount point", output.Printable(top))
+				return fmt.Errorf("MooseFS has no directory %s; give its path from the top of MooseFS, without a mount point. "+
+					"A snapshot appears only with the master's next image", output.Printable(top))
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s of MooseFS %016X, as of %s\n", output.Printable(top), tree.Cluster,
 				time.Unix(int64(tree.Time), 0).Format(time.DateTime))
-			return printPlan(c.OutOrStdout(), plan.Make(tree, top))
+			if tree.Replayed {
+				fmt.Fprintln(c.OutOrStdout(), "Snapshots, classes, quotas and attributes are counted as of the master's last image.")
+			}
+			return printPlan(c.OutOrStdout(), plan.Make(tree, tree.Resolve(top), top))
 		},
 	}
 	c.Flags().StringVar(&dir, "metadata", "", metadataHelp)
@@ -58,7 +62,7 @@ func printPlan(out io.Writer, p *plan.Plan) error {
 		if c.Definition == "" {
 			continue
 		}
-		if e := classes.OfMooseFS3(c.Name, c.Definition); e.Err != nil {
+		if e := classes.OfMooseFS(c.Name, c.Definition); e.Err != nil {
 			refused = append(refused, fmt.Errorf("class %s cannot be imported: %w; change it with mfsscadmin", output.Printable(c.Name), e.Err))
 		}
 	}
@@ -80,7 +84,7 @@ The metadata does not have these:
 }
 
 func printLosses(out io.Writer, p *plan.Plan) {
-	fmt.Fprintln(out, "Not kept\n  inode numbers, locks, and access times that only a read has moved since the first pass")
+	fmt.Fprintln(out, "Not kept\n  inode numbers, locks, the trash, and access times that only a read has moved since the first pass")
 	for _, l := range p.Losses {
 		fmt.Fprintf(out, "  %s: %d\n", l.What, l.Count)
 		for _, example := range l.Examples {

@@ -3,6 +3,8 @@ package mirrors
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -46,10 +48,17 @@ What has changed on either side since the last pass is a difference, too. DIR is
 		case err != nil:
 			return err
 		case job.Differences.Load() > 0:
-			return fmt.Errorf("differences in %s: %d", compared(), job.Differences.Load())
+			return fmt.Errorf("differences in %s: %d\n%s", compared(), job.Differences.Load(), mending(job.From, job.To))
 		}
 		fmt.Fprintf(c.OutOrStdout(), "%s are the same\n", compared())
 		return nil
 	}
 	return c
+}
+
+// mending names the command that removes all differences. Until the import is finished, the directory refuses rsync.
+func mending(from, to string) string {
+	quote := func(dir string) string { return "'" + strings.ReplaceAll(filepath.Clean(dir), "'", `'\''`) + "/'" }
+	return fmt.Sprintf("before the import is finished, 'varve import run --compare' mends them. Afterwards this does, but it also "+
+		"undoes what was written in Varve:\n  rsync -aHAXS --numeric-ids --delete --checksum %s %s", quote(from), quote(to))
 }
