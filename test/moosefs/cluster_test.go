@@ -127,6 +127,7 @@ func (c *cluster) onDoomedMount(work func(dir string)) {
 	ok(c, mount.Start())
 	eventually(c, "a mount", func() bool { return exec.Command("test", "-e", dir+"/.params").Run() == nil })
 	work(dir)
+	time.Sleep(100 * time.Millisecond) // mostly it has unlocked its chunks by then, which spares all others two minutes
 	ok(c, mount.Process.Kill())
 	_ = mount.Wait()
 	ok(c, syscall.Unmount(dir, syscall.MNT_DETACH))
