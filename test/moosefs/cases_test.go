@@ -42,7 +42,7 @@ func hideWrites(t *testing.T) *varve {
 	c.onDoomedMount(func(dir string) {
 		f, err := os.OpenFile(dir+"/orphan", os.O_WRONLY, 0)
 		ok(t, err)
-		t.Cleanup(func() { f.Close() })
+		t.Cleanup(func() { _ = f.Close() })
 		_, err = f.WriteString("new")
 		ok(t, err)
 		ok(t, f.Sync())

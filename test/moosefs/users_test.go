@@ -121,7 +121,7 @@ func (u *users) writeAndDie() {
 				b := u.bytes()
 				_, _ = f.WriteAt(b[:min(int64(len(b)), info.Size())], 0)
 				_ = f.Sync()
-				u.cluster.Cleanup(func() { f.Close() })
+				u.cluster.Cleanup(func() { _ = f.Close() })
 			}
 		}
 	})
