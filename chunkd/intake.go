@@ -18,6 +18,8 @@ type intake struct {
 	seen    atomic.Pointer[idFilter] // the chunks of the disks that serve; only while those of the start arrive
 	reload  sync.Mutex               // held by Reload
 
+	emptying sync.Mutex // held by MakeEmpty, so that only one disk gets each copy
+
 	mu      sync.Mutex
 	claimed map[uint64]string // the directories of the disks that are being opened
 }

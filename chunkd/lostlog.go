@@ -84,6 +84,8 @@ type lostLogDisk struct {
 
 func (d lostLogDisk) MakeEmpty(ids []chunk.ID) error {
 	shelf := d.h.s.shelf
+	d.h.s.intake.emptying.Lock()
+	defer d.h.s.intake.emptying.Unlock()
 	disks := slices.Concat(shelf.held(), shelf.alive()) // in this order: one may begin to serve meanwhile
 	return segment.Repair{Store: d.store}.MakeEmpty(slices.DeleteFunc(ids, func(id chunk.ID) bool {
 		return slices.ContainsFunc(disks, func(o *disk) bool { _, has := o.store.Stat(id); return has })

@@ -26,6 +26,10 @@ func (p *Placement) Report(now int64, id chunk.Server, copies []Copy, last bool)
 	p.startSweep()
 }
 
+// outdatedMost is the number of known copies from which on one at version 0 is ignored. Each server that has lost its log
+// may report one, and they must leave room in the slot for those that count.
+const outdatedMost = 6
+
 func (p *Placement) reported(now int64, server int, c Copy) {
 	p.thaw(c.Chunk)
 	w, ok := p.view.Chunk(c.Chunk)
@@ -39,6 +43,9 @@ func (p *Placement) reported(now int64, server int, c Copy) {
 	st, member := judge(c.Version, w)
 	srv := p.servers[server]
 	k, current := p.seatOf(s, server), st == Valid
+	if c.Version == 0 && k < 0 && s.n >= outdatedMost {
+		return // the server will tell of it again when it comes back
+	}
 	known := k >= 0 && p.table.copyAt(s, k).seat() == srv.seat
 	if !known && current {
 		p.Healing().appeared(s, c.Chunk, server)

@@ -70,7 +70,9 @@ func Choose(c Chunk, answers []digest) Step {
 	}
 	best := bestOf(answers, least)
 	missing := c.Away || slices.ContainsFunc(answers, func(a digest) bool { return silent(a.Err) })
-	if c.Lost && c.Leased { // a copy from before the lease would show old bytes
+	setBack := func(a digest) bool { return a.Err == nil && a.Reply.Version == 0 && a.Reply.Length > 0 }
+	c.Written = c.Written || slices.ContainsFunc(answers, setBack) // a member without a copy may have lost its disk
+	if c.Lost && c.Leased {                                        // a copy from before the lease would show old bytes
 		best, c.Written = nil, true
 	}
 	switch {

@@ -331,3 +331,12 @@ func TestRaiseWhileACopyIsAway(t *testing.T) {
 		t.Errorf("the writer is told: %v", err)
 	}
 }
+
+// TestOutdatedCopyWithData: the chunk is missing, and no hole, though another member has no copy.
+func TestOutdatedCopyWithData(t *testing.T) {
+	f, r := leased(1, 0), New().Add(1, 7, 0)
+	f.Chunk.Fresh = true
+	r.Heard(f)
+	r.Digests = []digest{{1, nil, wire.DigestReply{Length: 5}}, {2, status.NoChunk, wire.DigestReply{}}}
+	wants(t, r.Compared(f), Abandon)
+}

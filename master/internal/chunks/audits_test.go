@@ -318,3 +318,20 @@ func TestLeaseAwaitsTheOtherCopy(t *testing.T) {
 	c.pass(tick)
 	c.must(next.err)
 }
+
+// TestManyOutdatedCopies: they do not displace the valid one.
+func TestManyOutdatedCopies(t *testing.T) {
+	c := newCluster(t, 20).healing()
+	_, loc := c.store()
+	holders := serversOf(loc)
+	for _, id := range holders {
+		c.server(id).die()
+	}
+	for _, s := range c.servers {
+		if !slices.Contains(holders, s.reg.Server) {
+			c.Registry.Report(s.conn, &wire.Report{Copies: []wire.Copy{{Chunk: loc.Chunk}}}, c.must)
+		}
+	}
+	c.server(holders[0]).join()
+	c.wantValid(loc.Chunk, holders[0])
+}
