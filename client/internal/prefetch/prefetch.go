@@ -38,8 +38,9 @@ const (
 	fileCost = 1 << 10 // the bytes that a file counts for beside its data
 	pageCost = 4       // the entries that a request counts for
 
-	locateMost = 16 // files for each that was missed
-	namesFrom  = 3  // changed directories that show a walk; a single rename changes two
+	locateCost = 512 // the bytes that a location counts for
+	locateMost = 64  // files for each that was missed
+	namesFrom  = 3   // changed directories that show a walk; a single rename changes two
 )
 
 // Limits bound a Policy.
@@ -161,8 +162,10 @@ func (p *Policy) Read(now int64, ino inode.Ino, n int) Batch {
 	}
 	p.unread, at.dir.unread = p.unread-e.bytes(), at.dir.unread-e.bytes()
 	b := p.use(now, at, Bytes, fresh+fileCost)
-	if e.earns.has(Bytes) && !e.fetched.has(Bytes) && at.dir.votes.order() == anyOrder && p.windows[Bytes].most > 0 {
-		b.Locate = at.dir.unlocated(int(min(fresh/fileCost, locateMost)))
+	// The locations of a small directory cost no more than a page of its listing, so a second file is reason enough.
+	expected := e.earns.has(Bytes) || len(at.dir.entries) <= PageSize && at.dir.used[Bytes] > 1
+	if expected && !e.fetched.has(Bytes) && at.dir.votes.order() == anyOrder && p.windows[Bytes].most > 0 {
+		b.Locate = at.dir.unlocated(int(min(fresh/locateCost, locateMost)))
 	}
 	return b
 }

@@ -359,6 +359,20 @@ func TestShuffledFilesAreLocated(t *testing.T) {
 	}
 }
 
+// An interpreter loads some of the modules in a directory, and a loader of samples jumps between directories.
+func TestSmallDirectoryIsLocatedEarly(t *testing.T) {
+	m := newMount(1)
+	files := m.shuffled(m.list(m.grow(PageSize, 0, 0)))
+	for i, want := range []int{0, fileSize / locateCost} {
+		if located := len(m.Read(m.now, files[i].Attr.Ino, fileSize).Locate); located != want {
+			t.Errorf("read %d locates %d files, want %d", i+1, located, want)
+		}
+	}
+	if located := len(m.Read(m.now, files[2].Attr.Ino, locateCost-1).Locate); located > 0 {
+		t.Errorf("a read of a few bytes locates %d files", located)
+	}
+}
+
 func TestSeriesFetchesOnlyItsNames(t *testing.T) {
 	m := newMount(1)
 	dir := m.grow(3000, 0, 0)
