@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -83,4 +85,31 @@ func (m mountPoints) check(dir string) error {
 			"to store chunks there all the same, create the file %s", at, errNotMounted, filepath.Join(dir, newDiskName))
 	}
 	return nil
+}
+
+// knownSSDs is that same directory. It also has an empty file for each path under which an SSD has served, so that a
+// typing error is not taken for an SSD that has died.
+type knownSSDs string
+
+const ssdNote = "ssd:"
+
+func (k knownSSDs) file(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	return mountPoints(k).file(ssdNote + path)
+}
+
+func (k knownSSDs) note(path string) error {
+	if k == "" {
+		return nil
+	}
+	return errors.Join(os.MkdirAll(string(k), 0o755), os.WriteFile(k.file(path), nil, 0o644))
+}
+
+// onlyOthers reports whether SSDs have served, and none under this path.
+func (k knownSSDs) onlyOthers(path string) bool {
+	files, _ := os.ReadDir(string(k))
+	_, err := os.Stat(k.file(path))
+	return errors.Is(err, fs.ErrNotExist) && slices.ContainsFunc(files, func(f fs.DirEntry) bool { return strings.HasPrefix(f.Name(), ssdNote) })
 }

@@ -141,10 +141,16 @@ func (d *ssd) openDisk(cfg *Config) (err error) {
 		return nil
 	}
 	info, err := os.Stat(d.path)
-	if errors.Is(err, fs.ErrNotExist) {
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && knownSSDs(cfg.State).onlyOthers(d.path):
+		return refuseSSD("there is no such directory or device, and the SSD had another name before; correct it, or make the " +
+			"directory. After a crash, a start without the right SSD gives its last writes up")
+	case missing:
 		return errors.New("there is no such directory or device; mount the SSD, or make the directory")
-	} else if err != nil {
+	case err != nil:
 		return err
+	case info.Mode().IsRegular() && info.Size() < leastSSD:
+		return refuseSSD("it is a file of %d bytes; name a directory or a block device", info.Size())
 	}
 	for _, dir := range cfg.Dirs {
 		if sameFile(info, dir) {
@@ -167,7 +173,7 @@ func (d *ssd) openDisk(cfg *Config) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if err := points.note(d.path); err != nil {
+	if err := errors.Join(points.note(d.path), knownSSDs(cfg.State).note(d.path)); err != nil {
 		cfg.Log.Warn("the SSD's mount point is not recorded; make chunkd.state writable", "dir", d.path, "err", err)
 	}
 	if medium, why, _ := open.Medium(d.path, open.Auto); medium == engine.HDD {
@@ -221,7 +227,7 @@ func (d *ssd) size(cfg *Config) (int64, error) {
 			return 0, err
 		}
 	}
-	_, free, err := d.disk.Space()
+	total, free, err := d.disk.Space()
 	if err != nil {
 		return 0, err
 	}
@@ -229,12 +235,14 @@ func (d *ssd) size(cfg *Config) (int64, error) {
 	if want == 0 {
 		want = max(room/5*4, leastSSD)
 	}
-	if want > room && own == 0 {
-		return 0, refuseSSD("it has room for %s, not for %s; free some, or set a smaller chunkd.ssd-size (%s at least)",
-			units.Bytes(room), units.Bytes(want), units.Bytes(leastSSD))
-	} else if want > room { // other files have filled it since the last start, and the disks may need its log
+	switch {
+	case cfg.SSDSize > total && own == 0:
+		return 0, refuseSSD("it has room for %s, not for %s; set a smaller chunkd.ssd-size", units.Bytes(room), units.Bytes(want))
+	case room < leastSSD && want > room:
+		return 0, fmt.Errorf("it is full; it has room for %s, and %s are the least", units.Bytes(room), units.Bytes(leastSSD))
+	case want > room: // other files have filled it since the last start
 		cfg.Log.Warn("SSD has less room than chunkd.ssd-size", "dir", d.path, "room", units.Bytes(room))
-		want = max(room/5*4, own)
+		want = max(room/5*4, own, leastSSD)
 	}
 	return int64(want), nil
 }

@@ -38,6 +38,7 @@ func ssdFailure(s *Server) string {
 
 func TestSSDRefusals(t *testing.T) {
 	running := ssdConfig(t, nil)
+	running.State = t.TempDir()
 	server := startWith(t, running)
 	stopped := testConfig(t, nil)
 	link := filepath.Join(t.TempDir(), "link")
@@ -50,6 +51,8 @@ func TestSSDRefusals(t *testing.T) {
 		"smaller chunkd.ssd-size":  func(c *Config) { c.SSDSize = 1 << 60 },
 		"is in chunkd.dirs, too":   func(c *Config) { c.SSD = c.Dirs[0] + "/" },
 		"of chunkd.dirs":           func(c *Config) { c.SSD, c.Dirs = link, stopped.Dirs },
+		"another name before":      func(c *Config) { c.SSD, c.State = running.SSD+"x", running.State },
+		"is a file of":             func(c *Config) { c.SSD = filepath.Join(stopped.Dirs[0], "superblock") },
 		"holds a store":            func(c *Config) { c.SSD = stopped.Dirs[0] },
 		"in use by another proces": func(c *Config) { c.SSD = running.SSD },
 	} {
@@ -90,6 +93,13 @@ func TestStartWithoutItsSSD(t *testing.T) {
 		"nothing is mounted": func(c *Config) {
 			c.State = t.TempDir()
 			if err := os.WriteFile(mountPoints(c.State).file(c.SSD), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"it is full": func(c *Config) { c.ssdDisk, c.SSDSize = sim.New(sim.Config{Capacity: 1 << 20}), 0 },
+		"mount the SSD": func(c *Config) {
+			c.SSD, c.State = c.SSD+"/died", t.TempDir()
+			if err := knownSSDs(c.State).note(c.SSD); err != nil {
 				t.Fatal(err)
 			}
 		},

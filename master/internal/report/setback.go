@@ -57,11 +57,11 @@ func lostLogProblem(e *state.Event, ago string, missing bool) wire.Problem {
 		Kind: "ssd-lost", Level: wire.LevelNote,
 		Text: fmt.Sprintf("Chunkserver %s started after a crash without the log on its SSD %s ago. The copies that it "+
 			"was writing are not used.", e.Subject, ago),
-		Remedy: "They are replaced from other copies. Check its SSD.",
+		Remedy: "Other copies replace them; a file that had none may lack its last writes. Check its SSD.",
 	}
 	if missing {
 		p.Level, p.Command = wire.LevelLost, "varve missing"
-		p.Remedy = "Start the chunkservers that are down. Where a file has no other copy, 'varve filerepair' accepts " +
+		p.Remedy = "If a chunkserver is down, start it. Where a file has no other copy, 'varve filerepair' accepts " +
 			"what the hard disk has, which may lack the last writes."
 	}
 	return p
