@@ -1,6 +1,7 @@
 package moosefs
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -106,6 +107,24 @@ func TestChunksThatAreReplacedBetweenPasses(t *testing.T) {
 	v.succeeds("", "finish", "")
 	if got := must(t, "tail", "-qc", "4", v.mount+"/written", v.mount+"/appended", v.mount+"/kept"); got != "new\nnew\nold\n" {
 		t.Errorf("the files end with %q", got)
+	}
+}
+
+// Its listing is longer than an answer that a mount of MooseFS 3 passes on.
+func TestLargeDirectory(t *testing.T) {
+	const count = 14000
+	c := startMooseFS(t)
+	v := startVarve(c)
+	c.shell("mkdir -p a/large/d; echo f > f; echo g > a/large/d/g")
+	for i := range count {
+		ok(t, os.Link(c.users+"/f", fmt.Sprintf("%s/a/large/%0255d", c.users, i)))
+	}
+	v.succeeds("", "finish", "")
+	if names, err := os.ReadDir(v.mount + "/a/large"); err != nil || len(names) != count+1 {
+		t.Error(len(names), err)
+	}
+	if got := must(t, "cat", fmt.Sprintf("%s/a/large/%0255d", v.mount, 0), v.mount+"/a/large/d/g"); got != "f\ng\n" {
+		t.Errorf("the files have %q", got)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ const (
 	askFlags     = 472
 	askQuota     = 476
 	askXattr     = 478
+	askPaths     = 486
 	askACL       = 488
 )
 
@@ -89,6 +91,9 @@ func (a *answer) names() (names []metadata.Name) {
 func (m *Mount) Names(ctx context.Context, dir metadata.Ino) (names []metadata.Name, err error) {
 	const withAttrs = 1
 	err = m.ask(ctx, askNames, append(m.about(dir, asRoot...), withAttrs), func(a *answer) { names = a.names() })
+	if errors.Is(err, io.EOF) {
+		return m.largeNames(ctx, dir)
+	}
 	return names, err
 }
 

@@ -59,3 +59,10 @@ func FuzzAnswers(f *testing.F) {
 		}
 	})
 }
+
+func TestMountThatDoesNotNameItsMaster(t *testing.T) {
+	m := &Mount{root: string(directory(t, map[string]string{".params": "master_maproot: 0:0\nmaster_sesflags: 65\n"}))}
+	if err := m.readParams(""); err != nil || m.major != 3 {
+		t.Error(m.major, err)
+	}
+}

@@ -5,6 +5,7 @@
 //	mount.go      the bytes of files
 //	master.go     the master's version, and the way of questions to it
 //	answers.go    what it says of inodes, directories and classes
+//	listing.go    directories that are too large for an answer
 package source
 
 import (

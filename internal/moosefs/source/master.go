@@ -78,7 +78,8 @@ func (m *Mount) parseInfo(info []byte) (uint64, error) {
 	case !slices.Contains(tried, name):
 		return 0, fmt.Errorf("the master at %s is of MooseFS %s, with which the import was never tried; %s", m.master, name, otherVersions)
 	case major != m.major:
-		return 0, fmt.Errorf("the master at %s has been replaced by one of MooseFS %s; run the command again", m.master, name)
+		return 0, fmt.Errorf("the master at %s is of MooseFS %s, but the mount has shown another version; mount it with the "+
+			"mfsmount of that one, and run the command again", m.master, name)
 	case len(info) < at+8:
 		return 0, fmt.Errorf("the status of the master at %s has only %d bytes", m.master, len(info))
 	default:

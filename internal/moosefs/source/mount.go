@@ -88,7 +88,7 @@ func (m *Mount) readParams(below string) error {
 		return errors.New("it is on a mount of LizardFS; " + otherVersions)
 	case err != nil && m.has(".saunafs_tweaks"):
 		return errors.New("it is on a mount of SaunaFS; " + otherVersions)
-	case err != nil || params["moosefs_master_version"] == "":
+	case err != nil:
 		return errors.New("it is not on a mount of MooseFS 3.0.117 or later; mount that with mfsmount, and use no bind mount")
 	case flags&sessionMapAll != 0 || !strings.HasPrefix(params["master_maproot"], "0:"):
 		return errors.New("its export maps users to others, so it may not show all files as they are; give this host a line with " +
@@ -97,7 +97,7 @@ func (m *Mount) readParams(below string) error {
 	m.master, m.path = net.JoinHostPort(params["mfsmaster"], params["mfsport"]), filepath.Join("/", params["mfssubfolder"], below)
 	m.waits, m.subfolder = params["mfserroronlostchunk"] == "(not defined)", filepath.Join("/", params["mfssubfolder"]) != "/"
 	m.major = 3
-	if !strings.HasPrefix(params["moosefs_master_version"], "3.") {
+	if version := params["moosefs_master_version"]; version != "" && !strings.HasPrefix(version, "3.") { // none before mfsmount 3.0.114
 		m.major = 4
 	}
 	return nil
