@@ -2,6 +2,7 @@ package refresh_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -143,6 +144,40 @@ func TestDepthsNeedNoLines(t *testing.T) {
 		p.walk(nil, metadata.Root)
 		p.wantSame(metadata.Root)
 		recorded.Edit(now, 5, func(in *metadata.Inode) { in.Class = 3 }) // no listing shows that
+	}
+}
+
+// away is a master that cannot reach the names of one directory, or one inode.
+type away struct {
+	*recorded.Master
+	dir, ino metadata.Ino
+}
+
+func (m away) Names(ctx context.Context, dir metadata.Ino) ([]metadata.Name, error) {
+	if dir == m.dir {
+		return nil, refresh.ErrGone
+	}
+	return m.Master.Names(ctx, dir)
+}
+
+func (m away) Inode(ctx context.Context, ino metadata.Ino) (*metadata.Inode, string, error) {
+	if ino == m.ino {
+		return nil, "", refresh.ErrGone
+	}
+	return m.Master.Inode(ctx, ino)
+}
+
+// The lines name only a, which has left the mounted directory while the walk was below it.
+func TestTreeThatLeavesAndReturns(t *testing.T) {
+	for _, master := range []away{{dir: 3}, {ino: 4}} {
+		now := recorded.Tree(small...)
+		p := newPass(t, recorded.Tree(small...), now, nil)
+		master.Master = p.master
+		p.Master, p.Depth = master, refresh.Listings
+		p.walk(recorded.Do(now, "LENGTH(4,9,0)"), metadata.Root)
+		p.Master = p.master
+		p.walk(recorded.Do(now, "MOVE(1,a,5,a):2", "MOVE(5,a,1,a):2"), metadata.Root)
+		p.wantSame(metadata.Root)
 	}
 }
 

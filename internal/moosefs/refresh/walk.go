@@ -139,10 +139,15 @@ func (w *walk) reach(v visit) {
 	s, a := w.stamp(v.ino), w.tree.Attr(v.ino)
 	if w.used[a.Class] = w.used[a.Class] || a.Kind.HasClass(); w.gone[v.ino] || s.visited == w.now {
 		w.tree.DropName(v.dir, v.name)
+		w.doubtNames(v.dir)
 	} else if a.Kind == metadata.Dir {
 		s.visited, w.dirs = w.now, append(w.dirs, v)
 	}
 }
+
+// doubtNames has the next walk list a directory again, as it would at first. No line names it if one above it is moved
+// out of the mount's reach and back.
+func (w *walk) doubtNames(dir metadata.Ino) { w.stamp(dir).names = fromImage }
 
 // each leaves the answers about inodes that are gone empty.
 func each(ctx context.Context, n int, ask func(ctx context.Context, i int) error) error {
@@ -226,17 +231,20 @@ func (w *walk) enterDirs(ctx context.Context) error {
 			s.names, listed = w.now, append(listed, d.ino)
 		}
 	}
-	listings := make([][]metadata.Name, len(listed))
+	listings, answered := make([][]metadata.Name, len(listed)), make([]bool, len(listed))
 	if err := each(ctx, len(listed), func(ctx context.Context, i int) (err error) {
 		listings[i], err = w.Master.Names(ctx, listed[i])
+		answered[i] = err == nil
 		return err
 	}); err != nil {
 		return err
 	}
 	for _, d := range dirs {
 		if len(listed) > 0 && listed[0] == d.ino {
-			w.considerListing(d, listings[0])
-			listed, listings = listed[1:], listings[1:]
+			if w.considerListing(d, listings[0]); !answered[0] {
+				w.doubtNames(d.ino)
+			}
+			listed, listings, answered = listed[1:], listings[1:], answered[1:]
 		} else {
 			w.considerKnown(d)
 		}
