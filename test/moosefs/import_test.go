@@ -57,7 +57,9 @@ func (v *varve) pass(limit time.Duration, verb, dir string, more ...string) (out
 // killedPass repeats a command, which it kills ever later, until that ends by itself.
 func (v *varve) killedPass(r *rand.Rand, verb, dir string, more ...string) (out string, err error) {
 	for limit := 100 * time.Millisecond; ; limit += limit / 2 {
-		if out, err = v.pass(limit+time.Duration(r.Int64N(int64(limit))), verb, dir, more...); err != context.DeadlineExceeded {
+		if out, err = v.pass(limit+time.Duration(r.Int64N(int64(limit))), verb, dir, more...); strings.Contains(out, "may show former bytes") {
+			v.remount()
+		} else if err != context.DeadlineExceeded {
 			return out, err
 		}
 	}

@@ -267,6 +267,17 @@ func (t *Tree) SetAtime(ino Ino, atime uint32) {
 // OpenBy lists the sessions that have a file open, or had it open until a moment ago.
 func (t Mounts) OpenBy(ino Ino) []uint32 { return slices.Sorted(slices.Values(t.open[ino])) }
 
+// OpenIn lists the files that OpenBy has a session for, in order.
+func (t Mounts) OpenIn(session uint32) (files []Ino) {
+	for ino, sessions := range t.open {
+		if slices.Contains(sessions, session) {
+			files = append(files, ino)
+		}
+	}
+	slices.Sort(files)
+	return files
+}
+
 func (t Mounts) acquire(session uint32, ino Ino) {
 	if !slices.Contains(t.open[ino], session) {
 		t.open[ino] = append(t.open[ino], session)

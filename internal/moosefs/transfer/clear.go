@@ -19,7 +19,7 @@ import (
 )
 
 // emptySnap begins the name of a snapshot that has nothing, and so needs no manifest.
-const emptySnap = SnapPrefix + "empty"
+const emptySnap = snapPrefix + "empty"
 
 // empty removes the copy. A mirror cannot lose its newest snapshot, so it gets an empty one, which remembers the source
 // of an earlier pass.

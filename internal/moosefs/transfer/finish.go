@@ -240,7 +240,7 @@ func (im *Import) Complete(ctx context.Context) error {
 	}
 	var last *wire.SnapInfo
 	for i, s := range snaps {
-		if s.Received && strings.HasPrefix(s.Name, SnapPrefix) {
+		if s.Received && IsOwn(s.Name) {
 			last = &snaps[i]
 		}
 	}

@@ -87,15 +87,28 @@ func (w *watcher) writes(t *metadata.Tree) manifest.Writes {
 }
 
 // checkCache refuses a mount that may read a file's former chunks. It remembers them for as long as it has the file
-// acquired, also if that is cut at the border of a chunk and then appended to.
+// acquired, also if that is cut at the border of a chunk and then appended to. A gap may hide such lines.
 func (w *watcher) checkCache(t *metadata.Tree) error {
-	for ino := range w.appended {
-		if i, _ := w.base.Find(ino); slices.Contains(t.OpenBy(ino), w.session) {
-			return fmt.Errorf("the mount of --from may show former bytes of %q, to which mfsappendchunks has added; unmount it, "+
+	if !w.gap && len(w.appended) == 0 {
+		return nil
+	}
+	for _, ino := range t.OpenIn(w.session) {
+		if i, found := w.base.Find(ino); found && (w.appended[ino] || w.gap && hasReplaced(t, w.base.Entry(i))) {
+			return fmt.Errorf("the mount of --from may show former bytes of %q, to which mfsappendchunks may have added; unmount it, "+
 				"mount it again, and repeat the command", w.base.pathOf(i))
 		}
 	}
 	return nil
+}
+
+// hasReplaced reports whether a file has another chunk in the place of one that it had.
+func hasReplaced(t *metadata.Tree, was manifest.Entry) bool {
+	for index, id := range t.AppendChunks(nil, was.Ino) {
+		if old := was.Chunk(uint32(index)); id != 0 && old != 0 && id != old {
+			return true
+		}
+	}
+	return false
 }
 
 func (im *Import) errBehind(has, needs uint64, what string) error {
@@ -267,7 +280,7 @@ func (im *Import) store(ctx context.Context, depth refresh.Depth, current bool, 
 	im.do("storing the manifest")
 	id, asOf := newID(v.Cluster, v.top), time.Unix(int64(v.Time), 0)
 	h := manifest.Header{
-		Snap:   delta.Snap{UUID: id, Name: SnapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()},
+		Snap:   delta.Snap{UUID: id, Name: snapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()},
 		Writes: v.writes, Asked: true, Tracked: im.base.proven() && !v.writes.Gap,
 	}
 	return id, im.state.create(id, func(w io.Writer) error { return manifest.Write(interruptible{ctx, w}, v.Tree, v.top, h) })

@@ -17,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,8 +37,14 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// SnapPrefix begins the names of the snapshots that passes end with.
-const SnapPrefix = "import-"
+// snapPrefix begins the names of the snapshots that passes end with.
+const snapPrefix = "import-"
+
+// ownName allows for the number that a mirror adds to a name that is taken.
+var ownName = regexp.MustCompile(`^` + snapPrefix + `(\d{8}-\d{6}|empty)(\.\d+)?$`)
+
+// IsOwn reports whether an import gives a snapshot that name. Users begin theirs with the same word.
+func IsOwn(snapshot string) bool { return ownName.MatchString(snapshot) }
 
 // Source is a *source.Mount.
 type Source interface {
@@ -269,7 +276,7 @@ func (im *Import) count(ctx context.Context, res *Result) (bytes uint64, err err
 func dropSnaps(ctx context.Context, site *pull.Site, dir mirror.Dir, keep delta.UUID) error {
 	snaps, err := dir.Snaps(ctx)
 	snaps = slices.DeleteFunc(snaps, func(s wire.SnapInfo) bool {
-		return !strings.HasPrefix(s.Name, SnapPrefix) || !s.Received || s.UUID == keep || len(s.Holds) > 0
+		return !IsOwn(s.Name) || !s.Received || s.UUID == keep || len(s.Holds) > 0
 	})
 	if err != nil || len(snaps) == 0 {
 		return err

@@ -369,6 +369,30 @@ func TestMountThatMayHaveFormerChunks(t *testing.T) {
 	ok(t, m.run(bg))
 }
 
+// A line that is not known counts as a gap. A comparison would read the same former bytes as the pass.
+func TestMountThatMayHaveFormerChunksAfterAGap(t *testing.T) {
+	m := newSmallMove(t)
+	ok(t, m.run(bg))
+	m.do(fmt.Sprintf("ACQUIRE(%d,2)", ownSession), "NEWOP(2)")
+	ok(t, m.run(bg))
+	m.do("NEWOP(2)")
+	recorded.Edit(m.Tree, 2, func(in *metadata.Inode) { in.Chunks[0] = 9 })
+	m.fails(m.finish(Ending{}), "mount it again")
+	m.do(fmt.Sprintf("SESDEL(%d)", ownSession))
+	ok(t, m.finish(Ending{}))
+	m.wantSame(true)
+}
+
+func TestOnlyTheNamesOfPassesAreOwn(t *testing.T) {
+	for name, want := range map[string]bool{
+		"import-20270104-025411": true, emptySnap + ".2": true, "import-done": false, "import-2027-01-04": false, "import-emptying": false,
+	} {
+		if IsOwn(name) != want {
+			t.Errorf("%q: want %v", name, want)
+		}
+	}
+}
+
 func TestNamesThatAreHidden(t *testing.T) {
 	m := newLoneMove(t)
 	m.hidden = "f"

@@ -218,8 +218,7 @@ func (im *importing) hideStatus() (show func()) {
 }
 
 func isImport(m *wire.Mirror) bool {
-	ours := func(name string) bool { return strings.HasPrefix(name, transfer.SnapPrefix) }
-	return m.Source == "" && (m.Newest == nil || ours(m.Newest.Name)) && (m.Receipt == nil || ours(m.Receipt.Snap.Name))
+	return m.Source == "" && (m.Newest == nil || transfer.IsOwn(m.Newest.Name)) && (m.Receipt == nil || transfer.IsOwn(m.Receipt.Snap.Name))
 }
 
 // claimed makes the directory a mirror, if it is none yet, and claims that.

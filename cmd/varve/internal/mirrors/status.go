@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -112,7 +111,7 @@ func (c *call) print(m *shown) {
 
 // resumeHint leaves out the names, which a stream has chosen, and a shell must not get.
 func resumeHint(r *wire.Receipt) string {
-	if strings.HasPrefix(r.Snap.Name, transfer.SnapPrefix) {
+	if transfer.IsOwn(r.Snap.Name) {
 		return "repeat 'varve import run'"
 	}
 	return "repeat its 'varve send' with --resume " + r.Start.Token()
