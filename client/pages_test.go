@@ -97,9 +97,9 @@ func TestReadCacheOutlivesR(t *testing.T) {
 		if cached() != (want == "old") {
 			t.Errorf("before %q is read, bytes are cached: %t", want, cached())
 		}
-		got := make([]byte, len(want))
-		if _, err := f.ReadAt(bg, got, 0); err != nil || !bytes.Equal(got, []byte(want)) {
-			t.Errorf("read %q, not %q: %v", got, want, err)
+		got := make([]byte, 1) // a prefetched file leaves the cache when all of it was read
+		if _, err := f.ReadAt(bg, got, 0); err != nil || !bytes.HasPrefix([]byte(want), got) {
+			t.Errorf("read %q, not the start of %q: %v", got, want, err)
 		}
 	}
 	useAsKernel(t, other, ino, "old")

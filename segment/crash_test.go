@@ -114,6 +114,7 @@ const besides = 100
 
 // random does one random thing.
 func (w *world) random() {
+	w.trustAll()
 	id := chunk.ID(1 + w.rnd.IntN(6))
 	last := w.history(id).last()
 	v := max(last.version, 1)

@@ -72,7 +72,7 @@ func TestInspect(t *testing.T) {
 		`data chunk 0000000000000001 lsn \d+ version 1 writes 1 bytes 0\+9000 at 4096 sums 3`,
 		`data chunk 0000000000000002 lsn \d+ version 3 writes 1 bytes 7\+4 at \d+ sums 1`,
 		`zero chunk 0000000000000002 lsn \d+ version 3 writes 2 bytes 9\+67108855`,
-		`state chunk 0000000000000002 lsn \d+ version 4 writes 0 hide 0 base 0`,
+		`state chunk 0000000000000002 lsn \d+ version 4 writes 0 open hide 0 base 0`,
 		`delete chunk 0000000000000002`,
 		`segment 7 in .*: (blank|free|open)`,
 	} {

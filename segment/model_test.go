@@ -363,12 +363,20 @@ func (w *world) setVersion(id chunk.ID, v chunk.Version) {
 	h.ack(n)
 }
 
+// trustAll does what a master does after a start. A chunk whose version was raised is open, and so doubted until then.
+func (w *world) trustAll() {
+	for _, id := range (Ledger{w.s}).Doubted() {
+		Ledger{w.s}.Trust(id)
+	}
+}
+
 // clone clones a chunk, and waits until that is durable. It tells whether it could.
 func (w *world) clone(from, to chunk.ID) bool {
 	last, h := *w.history(from).last(), w.history(to)
 	if !last.exists || h.last().exists {
 		return false
 	}
+	w.trustAll()
 	v := last.version + 7
 	n := h.add(state{exists: true, version: v, data: last.data})
 	if err := w.s.Clone(from, last.version, to, v); err != nil {

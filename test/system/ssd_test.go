@@ -60,7 +60,7 @@ func TestSSDLostInACrash(t *testing.T) {
 	if n := replicatedBytes(victim.HTTP); n != len(synced) {
 		t.Errorf("%d bytes were copied, want %d", n, len(synced))
 	}
-	if out, _ := c.try("missing"); strings.Count(out, "/one/log") != 1 || strings.Contains(out, "old") {
+	if out, _ := c.try("missing"); strings.Count(out, "/one/log") != 1 || strings.Contains(out, "/old") {
 		t.Errorf("varve missing:\n%s", out)
 	}
 	c.varve("filerepair", files[1].Name())

@@ -285,8 +285,8 @@ func TestSuspectsOfALostLog(t *testing.T) {
 func TestRepairOfOutdatedCopies(t *testing.T) {
 	for writes, want := range []chunk.Server{2, 1} {
 		c := newCluster(t, 2).healing()
-		ino, loc := c.store()
-		loc = c.lease(Mount{}, ino)
+		ino, _ := c.store()
+		loc := c.lease(Mount{}, ino)
 		c.write(loc)
 		c.finish(ino, loc)
 		for i, s := range c.servers {
