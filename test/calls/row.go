@@ -63,6 +63,9 @@ const (
 	Durable // its bytes are synced when it returns
 	Quota   // it needs a file below a directory with a quota of QuotaLength
 	ByFcntl // its flags were changed after open
+	// BadBuffer marks a write from memory that cannot be read. On ext4 of Linux 6.18 it can extend the file, or make a
+	// later direct read fail.
+	BadBuffer
 	mapsShared
 
 	// What not every kernel or user has.

@@ -109,9 +109,9 @@ var table = slices.Concat(
 	rows(Keep, "fsetxattr", 0, setAttribute, plain),
 
 	rows(Fail, "pwrite,EBADF", 0, fails(writesJunk(pwrite, 0), unix.EBADF), readOnly),
-	rows(Fail, "pwrite,EFAULT", 0, fails(badBuffer(pwrite), unix.EFAULT), append(refused, appender, setAppend)...),
-	rows(Fail, "aio,EFAULT", useAIO, fails(badBuffer(aioWrite), unix.EFAULT), append(refused, appender, directAppend)...),
-	rows(Fail, "io_uring,EFAULT", useRing, fails(badBuffer(ringWrite), unix.EFAULT), append(refused, appender, directAppend)...),
+	rows(Fail, "pwrite,EFAULT", BadBuffer, fails(badBuffer(pwrite), unix.EFAULT), append(refused, appender, setAppend)...),
+	rows(Fail, "aio,EFAULT", BadBuffer|useAIO, fails(badBuffer(aioWrite), unix.EFAULT), append(refused, appender, directAppend)...),
+	rows(Fail, "io_uring,EFAULT", BadBuffer|useRing, fails(badBuffer(ringWrite), unix.EFAULT), append(refused, appender, directAppend)...),
 	rows(Fail, "pwrite,EDQUOT", Quota, fails(writesJunk(pwrite, 2*QuotaLength), unix.EDQUOT), refused...),
 	rows(Fail, "aio,EDQUOT", Quota|useAIO, fails(writesJunk(aioWrite, 2*QuotaLength), unix.EDQUOT), refused...),
 	rows(Fail, "io_uring,EDQUOT", Quota|useRing, fails(writesJunk(ringWrite, 2*QuotaLength), unix.EDQUOT), refused...),

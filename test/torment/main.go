@@ -165,11 +165,12 @@ func list(value string) []string {
 	return strings.FieldsFunc(value, func(r rune) bool { return r == ',' })
 }
 
-// selectRows leaves O_DIRECT out on a local file system, which wants it aligned and does not keep its cache coherent.
+// selectRows leaves out what a local file system does not do right. It wants O_DIRECT aligned, does not keep its cache
+// coherent with it, and shows the traces of writes from bad buffers.
 func (o options) selectRows() (calls.Selection, error) {
 	rows, err := calls.Select(o.rows, o.skip)
 	if fs := new(unix.Statfs_t); len(o.dirs) > 0 && unix.Statfs(o.dirs[0], fs) == nil && fs.Type != unix.FUSE_SUPER_MAGIC {
-		rows = rows.Without(calls.Direct)
+		rows = rows.Without(calls.Direct | calls.BadBuffer)
 	}
 	if slices.Contains(list(o.mountOptions), "direct_io") {
 		rows = rows.ForDirectIO()

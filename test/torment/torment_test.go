@@ -48,7 +48,7 @@ func TestLocal(t *testing.T) {
 
 // One wrong byte is found, wherever it is: at either end, or in the midst, which in some files is a long hole.
 func TestNotices(t *testing.T) {
-	a := &arena{rows: calls.All().Without(calls.Direct), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}, only: []model.Op{model.Write, model.Resize}}
+	a := &arena{rows: calls.All().Without(calls.Direct | calls.BadBuffer), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}, only: []model.Op{model.Write, model.Resize}}
 	var short, sparse int
 	for seed := uint64(1); short < 3 || sparse < 3; seed++ {
 		f := lived(t, a, seed)
@@ -76,7 +76,7 @@ func TestNotices(t *testing.T) {
 
 // A write that is gone although fsync succeeds is found.
 func TestNoticesUnreportedLoss(t *testing.T) {
-	f, err := (&arena{rows: calls.All().Without(calls.Direct), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}}).newFile(1)
+	f, err := (&arena{rows: calls.All().Without(calls.Direct | calls.BadBuffer), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}}).newFile(1)
 	if err = errors.Join(err, f.do(model.Step{Op: model.Write, N: 1, Data: []byte{1}}), os.Truncate(f.on[0].Path, 0)); err != nil {
 		t.Fatal(err)
 	}
