@@ -26,7 +26,7 @@ import (
 // Between 2 and 5 other sessions read the old state, without capabilities. No change queues behind a mark, only behind
 // names, and a mount answers a revocation whatever requests of its own wait. The exception are its async metadata
 // operations: those overtake the locks of others, and wait only for capabilities that are given back without a change
-// of names. So nothing waits in a circle.
+// of names. A change that they have overtaken waits only for those that are logged. So nothing waits in a circle.
 type change struct {
 	q    *request  // what to answer; done and fail must take it from here. nil: the master's own
 	s    *session  // who asks; nil: nobody
@@ -134,6 +134,10 @@ func (l *loop) step(c *change) {
 		}
 	}
 	if w.Waiting() {
+		return
+	}
+	if until, overtaken := l.conflicts.Overtaken(&c.claim); overtaken { // a name may be about to mean another inode
+		l.waits.Until(until, func() { l.step(c) })
 		return
 	}
 	c.release()

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -111,4 +112,36 @@ func TestOrphanOfALostMountIsKeptForIt(t *testing.T) {
 		return status.CodeOf(a.call(&wire.GetAttr{Ino: g.Ino}, nil)) == status.Stale
 	})
 	b2.getattr(f.Ino)
+}
+
+// TestRemovalFollowsTheCreateThatOvertookIt: a mount creates and opens a file while it gives W on the directory back.
+// The removal or rename that has asked for W goes on while that create is on its way to the changelog.
+func TestRemovalFollowsTheCreateThatOvertookIt(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	maker, remover := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+	maker.before = func(item wire.RecallItem) { maker.set(func() { maker.open[item.Ino] = true }) }
+	for round := range 40 {
+		var dir, file wire.EntryReply
+		name := fmt.Sprint(round)
+		maker.must(&wire.Make{Parent: inode.Root, Name: name, What: inode.Dir, Early: wire.Early{Want: true}}, &dir)
+		var removal wire.Message = &wire.Remove{Parent: dir.Attr.Ino, Name: "f"}
+		var reply wire.Message = &wire.RemoveReply{}
+		if round%2 == 1 {
+			remover.mkfile(inode.Root, "next")
+			removal = &wire.Rename{Parent: inode.Root, Name: "next", NewParent: dir.Attr.Ino, NewName: "f"}
+			reply = &wire.RenameReply{}
+		}
+		maker.keepWriting()
+		removed := remover.start(removal, reply)
+		eventually(t, "W is revoked", func() bool { return maker.recalled(dir.Attr.Ino) > 0 })
+		made := maker.start(&wire.Make{Parent: dir.Attr.Ino, Name: "f", What: inode.File, Open: true}, &file)
+		maker.letGo()
+		makeErr, removeErr := result(t, "the create", made), result(t, "the removal", removed)
+		if makeErr != nil || removeErr != nil {
+			continue // the answer to the revocation was first
+		}
+		if err := maker.call(&wire.GetAttr{Ino: file.Attr.Ino}, &wire.AttrReply{}); err != nil {
+			t.Fatalf("round %d: after %T the open file is gone: %v", round, removal, err)
+		}
+	}
 }

@@ -20,4 +20,7 @@ n.caps.Use(inode.W)
 		"	set.Ino = ino\n", "set.Ino, set.ClearIDs = ino, false\n"}, overtakenCalls},
 	{mutation{"condition-not-applied", "the master decides by a state that lacks a logged change", "master/change.go",
 		"	l.conflicts.Log(&c.claim)\n", ""}, pipelined},
+	{mutation{"condition-name-overtaken", "a removal frees the open file of a create that has overtaken it", "master/change.go",
+		"Overtaken(&c.claim); overtaken {", "Overtaken(&c.claim); overtaken && false {"},
+		[][]string{{"./master", "-run", "^TestRemovalFollowsTheCreateThatOvertookIt$"}}},
 }

@@ -140,6 +140,19 @@ func (t *Table) LockedByOthers(n pipeline.Name, session uint64) bool {
 	return false
 }
 
+// Overtaken returns the condition to wait for while another change of one of c's names is logged, and the state does
+// not show it yet. Two changes hold one name only if one has overtaken the other.
+func (t *Table) Overtaken(c *Claim) (until wait.Condition, overtaken bool) {
+	for _, n := range c.Names {
+		for l := t.locks[n]; l != nil; l = l.under {
+			if l.owner.logged {
+				return l.released(), true
+			}
+		}
+	}
+	return wait.Condition{}, false
+}
+
 // Mark records that c is about to change ino.
 func (t *Table) Mark(c *Claim, ino inode.Ino) {
 	if slices.Contains(c.marked, ino) {
