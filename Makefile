@@ -66,7 +66,7 @@ quick:
 SOAK    := tests torment mutate site
 LONGER  := sim test-ha isize linear restarts fairness torment-ec torment-filled torture scale migration aged \
            scale-placement drains test-balance rekey twins limits fuzz test-race test-csi upgrades \
-           stripes snap-readers two-sites test-autofs test-vm test-exports test-import test-kubernetes test-kubelet
+           stripes snap-readers two-sites test-autofs test-vm test-exports test-import test-gateways test-kubernetes test-kubelet
 PARTS   ?= $(SOAK)
 MINUTES ?= 0
 soak:
@@ -194,6 +194,14 @@ test-exports: needs
 test-import: needs build
 	PATH=$(if $(MOOSEFS),$(abspath $(MOOSEFS)):)$$PATH VARVE_MOOSEFS=1 VARVE_PROGRAM=$(abspath $(BIN)) unshare --net --pid --mount-proc --kill-child sh -c \
 	  'ip link set lo up && ip address add 10.77.0.1/24 dev lo && $(GOTEST) -count=1 -timeout 0 -run "$(RUN)" ./test/moosefs'
+
+# Serves mounts by S3 and SMB as the manual says, and uses them with real clients; as root. RUN selects tests. The
+# clients look for a cloud's services, so they get no network.
+.PHONY: test-gateways
+test-gateways: build
+	@packaging/needs.sh fusermount3 ip curl openssl getfattr /usr/bin/aws rclone restic
+	VARVE_GATEWAYS=1 AWS_EC2_METADATA_DISABLED=true VARVE_PROGRAM=$(abspath $(BIN)) unshare --net sh -c \
+	  'ip link set lo up && $(GOTEST) -count=1 -parallel 1 -timeout 30m -v -run "$(RUN)" ./test/gateways'
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".

@@ -8,9 +8,9 @@ declare -A of=( [fusermount3]=fuse3 [fio]=fio [sqlite3]=sqlite3 [setfacl]=acl [g
 PATH+=:/usr/sbin:/sbin
 missing=()
 [ $# -gt 0 ] || set -- "${!of[@]}"
-# Only benchmarks ask for these.
+# Only benchmarks and longer targets ask for these.
 of+=([mkfs.xfs]=xfsprogs [mfsmaster]=moosefs-master [mfschunkserver]=moosefs-chunkserver [mfsmount]=moosefs-client [mfscli]=moosefs-cli
-  [/usr/bin/python3]=python3)
+  [/usr/bin/python3]=python3 [/usr/bin/aws]=awscli [rclone]=rclone [restic]=restic)
 for tool; do
   type -P "$tool" >/dev/null || missing+=("${of[$tool]}")
 done
