@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -63,6 +64,14 @@ func (s *Server) finalizeAll() {
 		disks := s.shelf.alive()
 		concurrently(len(disks), len(disks), func(i int) { disks[i].awaitAudit() })
 	}
+}
+
+// showDoubts lets a new leader know of the doubted copies before it counts on them.
+func (s *Server) showDoubts() {
+	disks := slices.DeleteFunc(slices.Clone(s.shelf.alive()), func(d *disk) bool {
+		return len(segment.Ledger{Store: d.store}.Doubted()) == 0
+	})
+	concurrently(len(disks), len(disks), func(i int) { disks[i].awaitAudit() })
 }
 
 // awaitAudit has the next step of a disk's audit done now. Before the disk is listed, that keeps the leader from counting

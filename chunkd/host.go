@@ -66,7 +66,9 @@ func (h *orderHost) Changed(change replica.Change, ids ...chunk.ID) {
 
 // Report serves wire.Lead, which only a leader sends.
 func (h *orderHost) Report() error {
-	h.s.leader.Store(h.conn)
+	if h.s.leader.Swap(h.conn) != h.conn { // it has the list from its time as a standby
+		h.s.showDoubts()
+	}
 	return h.agent.pass(h.ctx, h.conn)
 }
 

@@ -82,6 +82,7 @@ type Want struct {
 	Goal    uint8
 	Rule    *class.Rule // where its copies belong; nil: on any servers
 	Leased  bool
+	Doubted bool // a copy that counts may yet be found outdated, so none is deleted
 
 	Part     bool // of a stripe: see StripeView. Rule does not matter then
 	Reserved bool // it is Leased, belongs to nothing yet, and is not counted as a chunk

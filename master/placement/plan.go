@@ -250,6 +250,10 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 // class as well without it, or no move can help them to.
 func (p *Placement) arrange(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
 	s, goal := p.table.at(ref), int(w.Goal)
+	if w.Doubted {
+		p.postpone(ref, now+p.cfg.RetryMin, false)
+		return settled
+	}
 	for _, k := range v.bad {
 		p.doom(ref, p.table.copyAt(s, k))
 	}
@@ -431,7 +435,7 @@ func (p *Placement) justified(server int, d *Copy) bool {
 		}
 	}
 	c := *p.table.copyAt(s, k)
-	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 ||
+	if w.Leased || w.Doubted || class.Of(w.Goal).Shortfall(valid) > 0 ||
 		w.Part && p.Stripes().retains(d.Chunk, c) || !w.Part && p.layout.betters(s, c, &w) {
 		p.table.copyAt(s, k).set(refGoing, false)
 		p.recount(ref)

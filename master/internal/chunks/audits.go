@@ -145,6 +145,14 @@ func (a *Audits) outdate(id chunk.ID, k *doubtedCopy) {
 	a.replicas.plan.Lost(k.server.id, []chunk.ID{id})
 }
 
+// outdated reports whether a copy in a report was found outdated, and its chunkserver had not obeyed yet.
+func (a *Audits) outdated(s *server, c placement.Copy) bool {
+	d := a.doubts[c.Chunk]
+	return d != nil && c.Version != 0 && slices.ContainsFunc(d.copies, func(k *doubtedCopy) bool {
+		return k.verdict == outdated && k.conn == s.conn && (k.disk == c.Disk || c.Disk == 0)
+	})
+}
+
 // decide comes to a verdict on the undecided copies of a chunk, or closer to it.
 func (a *Audits) decide(id chunk.ID, d *doubt) {
 	c, exists := a.host.State().Chunk(id)
@@ -301,7 +309,7 @@ func (a *Audits) suspects(s *server, m *wire.Audit) *wire.AuditReply {
 	}
 	reply.Next = a.host.State().LeasesFrom(m.From, ScanStep, func(c state.ChunkInfo) {
 		k := wire.Suspect{Chunk: c.ID, Min: c.Min, Version: c.Version}
-		if leaseSet(a.replicas.plan.LeaseSet(c.ID)).mayHave(s.id) {
+		if a.mayBeMember(s, c.ID) {
 			k.Min = 0
 		}
 		if !c.Part && !c.Reserved {
@@ -309,6 +317,14 @@ func (a *Audits) suspects(s *server, m *wire.Audit) *wire.AuditReply {
 		}
 	})
 	return reply
+}
+
+// mayBeMember reports whether a chunkserver may be in the set of a lease. One that is not known is an earlier leader's.
+func (a *Audits) mayBeMember(s *server, id chunk.ID) bool {
+	if set := a.replicas.plan.LeaseSet(id); len(set) > 0 {
+		return slices.Contains(set, s.id)
+	}
+	return s.absence == nil || slices.Contains(s.absence.Leases, id)
 }
 
 // await makes the request for a lease wait while its chunk is compared, and reports whether it waits. A leader that has

@@ -335,3 +335,74 @@ func TestManyOutdatedCopies(t *testing.T) {
 	c.server(holders[0]).join()
 	c.wantValid(loc.Chunk, holders[0])
 }
+
+// TestOutdatedBeforeItsReport: the list of a chunkserver that has not obeyed yet does not make the copy valid again.
+func TestOutdatedBeforeItsReport(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	_, loc := c.store()
+	s := c.server(1)
+	s.die()
+	s.copies[loc.Chunk].doubted, s.copies[loc.Chunk].writes = true, 0
+	_, err := s.register()
+	c.must(err)
+	s.audit(0)
+	c.must(s.report())
+	c.wantValid(loc.Chunk, 2)
+	s.audit(0)
+	c.pass(2 * time.Second)
+	c.wantValid(loc.Chunk, 1, 2)
+}
+
+// TestDoubtedCopyIsNoSurplus: nothing is deleted until it is judged, and then only if it is current.
+func TestDoubtedCopyIsNoSurplus(t *testing.T) {
+	for writes := range uint64(2) {
+		c := newCluster(t, 3).healing()
+		_, loc := c.store()
+		s, copies := c.server(loc.Replicas[0].Server), func() (n int) {
+			for _, s := range c.servers {
+				if k := s.copies[loc.Chunk]; k != nil && k.version == loc.Version && k.writes == 1 {
+					n++
+				}
+			}
+			return n
+		}
+		s.die()
+		c.pass(2 * repairDelay)
+		s.copies[loc.Chunk].doubted, s.copies[loc.Chunk].writes = true, writes
+		s.join()
+		c.hold(wire.KindDigest)
+		s.audit(0)
+		if c.pass(time.Second); len(c.Replicas.Valid(loc.Chunk)) != 3 || c.ordered(wire.KindDelete) > 0 {
+			t.Fatalf("valid: %v; %d orders to delete", c.Replicas.Valid(loc.Chunk), c.ordered(wire.KindDelete))
+		}
+		c.release()
+		c.host.Run()
+		s.audit(0)
+		if c.pass(5 * time.Second); copies() != 2 || c.ordered(wire.KindDelete) != 1 {
+			t.Errorf("%d writes: %d good copies after %d orders to delete", writes, copies(), c.ordered(wire.KindDelete))
+		}
+	}
+}
+
+// TestLostLogOfAnAbsentServer: of an earlier leader's leases it can have lost only those that its record lists.
+func TestLostLogOfAnAbsentServer(t *testing.T) {
+	c := newCluster(t, 3).healing()
+	_, before := c.create()
+	s := c.server(before.Replicas[0].Server)
+	s.die()
+	c.pass(absenceTime)
+	_, after := c.create()
+	c.leadAnew()
+	want := []wire.Suspect{{Chunk: before.Chunk, Version: 1}, {Chunk: after.Chunk, Min: 1, Version: 1}}
+	for range 2 {
+		_, err := s.register()
+		c.must(err)
+		reply, err := c.Audits.Audit(s.conn, &wire.Audit{LogLost: true})
+		if c.must(err); !slices.Equal(reply.Suspects, want) {
+			t.Errorf("the suspects are %+v, want %+v", reply.Suspects, want)
+		}
+		c.must(s.report()) // from now on it joins sets
+		s.die()
+		want[1].Min = 0
+	}
+}

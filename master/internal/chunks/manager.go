@@ -82,12 +82,13 @@ func assemble(t *term, own ownAddress) *Manager {
 		reservations: reservations, recoder: recoder, byChunk: map[chunk.ID]*stream{},
 	}
 	audits := newAudits(newComparer(t, orders, replicas), newVerifier(recoder))
+	replicas.doubted = audits.undecided
 	revocations := &Revocations{term: t, servers: servers, orders: orders, tokens: tokens}
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
 		recovery: recovery, clones: clones, conflicts: conflicts{}, topology: topology,
-		revocations: revocations,
-		absences:    &absences{term: t, servers: servers, versions: versions, passed: t.begun, logging: map[chunk.Server]bool{}},
+		revocations: revocations, audits: audits,
+		absences: &absences{term: t, servers: servers, versions: versions, passed: t.begun, logging: map[chunk.Server]bool{}},
 	}
 	reclassifier := &reclassifier{term: t, replicas: replicas, finder: converter.finder}
 	replicas.classes.reclassifier = reclassifier

@@ -80,11 +80,11 @@ func (p *Placer) draw(to *Placed, session uint64, c class.Class, r placement.Req
 		rest := placement.Request{Copies: missing, Rule: c.Rule(), With: set, Exclude: exclude}
 		set = append(set, p.plan.Draw(p.nanos(), rest)...)
 	}
-	if c.Shortfall(len(set)) > 0 && c.Rule().Mode() == class.Strict && p.exhausted(c) {
+	if c.Shortfall(len(set)) > 0 && c.Rule().Mode() == class.Strict && p.exhausted(c) && !p.servers.roomComing() {
 		return status.NoSpace
 	}
 	if least := max(1, c.Quorum(p.cfg.MinCopies)); len(set) < least {
-		if p.servers.full(least) {
+		if p.servers.full(least) && !p.servers.roomComing() {
 			return status.NoSpace
 		}
 		return status.NoServers

@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -26,6 +27,7 @@ type Registry struct {
 	recovery *Recovery
 	clones   *clones
 	absences *absences
+	audits   *Audits
 
 	revocations *Revocations
 
@@ -36,8 +38,9 @@ type Registry struct {
 // registration is a wire.Register that has no answer yet.
 type registration struct {
 	*wire.Register
-	conn Conn
-	done func(*wire.RegisterReply, error)
+	conn    Conn
+	done    func(*wire.RegisterReply, error)
+	absence *state.ServerAbsent // that it has removed from the changelog
 }
 
 func (q *registration) refuse(err error) { q.done(nil, err) }
@@ -127,6 +130,9 @@ func (r *Registry) enroll(q *registration) {
 		r.refuseForNow(q, status.Errorf(status.Busy, "%d chunkservers are known, the most there can be; "+
 			"remove those that will not come back with 'varve server forget'", len(known)))
 	default:
+		if absence, ok := state.AbsenceOf(r.host.State(), q.Server); ok {
+			q.absence = &absence
+		}
 		r.host.Log(&state.ServerSeen{ID: q.Server, Addr: addr, Labels: q.Labels}, func(_ state.Result, err error) {
 			if err != nil {
 				q.refuse(err)
@@ -166,6 +172,7 @@ func (r *Registry) admit(q *registration) {
 		old.Close()
 	}
 	s.reg, s.beat, s.seen, s.reported = *q.Register, wire.Beat{Disks: q.Disks, Addrs: q.Addrs}, r.host.Now(), false
+	s.absence = cmp.Or(s.absence, q.absence)
 	reply := &wire.RegisterReply{Cluster: r.host.State().Cluster(), BeatMillis: uint32(r.cfg.Beat.Milliseconds())}
 	if r.leads {
 		if !r.rollback.Behind() {
@@ -234,7 +241,8 @@ func (r *Registry) Report(c Conn, m *wire.Report, done func(error)) {
 	}
 	copies := make([]placement.Copy, 0, len(m.Copies))
 	for _, k := range m.Copies {
-		if k := (placement.Copy{Chunk: k.Chunk, Version: k.Version, Disk: k.Disk, Damaged: k.Damaged}); !r.clones.withhold(s, k) {
+		k := placement.Copy{Chunk: k.Chunk, Version: k.Version, Disk: k.Disk, Damaged: k.Damaged}
+		if !r.audits.outdated(s, k) && !r.clones.withhold(s, k) {
 			copies = append(copies, k)
 		}
 	}
@@ -266,7 +274,7 @@ func (r *Registry) reportComplete(s *server) {
 	if s.reported {
 		return
 	}
-	s.reported, s.trimmed = true, false
+	s.reported, s.trimmed, s.absence = true, false, nil
 	r.log.Info("chunkserver has reported its copies", "server", s.id, "addr", s.addr)
 	r.host.Waits().Wake(wait.For(wait.ServerBack))
 	r.health.changes++

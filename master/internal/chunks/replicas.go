@@ -26,6 +26,7 @@ type Replicas struct {
 	warm     bool                 // plan has all that chunkservers reported to this master as a standby
 
 	awaitsCoding func(chunk.ID) bool // see placement.CodingView
+	doubted      func(chunk.ID) bool // see Audits.undecided
 	searching    func() bool         // see Adopter.Searching
 	stalled      func() bool         // see Adopter.stalled
 	classes      *ClassCensus
@@ -72,7 +73,7 @@ func (v stateView) Chunk(id chunk.ID) (placement.Want, bool) {
 	c, ok := v.st.Chunk(id)
 	return placement.Want{
 		Version: c.Version, Min: c.Min, Goal: c.Goal, Rule: c.Rule, Leased: c.Lease != 0 || c.Reserved,
-		Part: c.Part, Reserved: c.Reserved,
+		Doubted: v.replicas.doubted(id), Part: c.Part, Reserved: c.Reserved,
 	}, ok && !c.Bare
 }
 

@@ -65,6 +65,9 @@ type server struct {
 	draining []uint64 // the disks that the leader wants it to drain
 	pinned   []uint64 // those that a command has given other labels than it reports
 
+	// absence is the record that the changelog had when it came back to this leader, until it has reported; or nil.
+	absence *state.ServerAbsent
+
 	// listed has the copies that it has reported to a standby; none on a leader.
 	listed placement.List
 }
@@ -309,6 +312,26 @@ func (t *Servers) full(copies int) bool {
 	}
 	roomy := t.count(func(s *server) bool { return open(s) && s.space().Free > 0 })
 	return roomy < copies && (t.count(open) >= copies || t.Connected() >= copies && t.away() == 0)
+}
+
+// roomComing reports whether free space may be about to come back: on a disk that is being opened, or on a chunkserver that
+// has been away for less than Config.ServerWait and was not seen full.
+func (t *Servers) roomComing() bool {
+	recent := func(at time.Time) bool { return t.host.Now().Sub(at) < t.cfg.ServerWait }
+	return slices.ContainsFunc(t.expected(), func(known state.ServerInfo) bool {
+		s := t.byID[known.ID]
+		switch {
+		case t.draining[known.ID]:
+			return false
+		case s == nil:
+			return recent(t.begun)
+		}
+		opening := slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool { return d.Opening && !s.drains(&d) })
+		if s.connected() {
+			return opening
+		}
+		return recent(s.seen) && (opening || s.space().Free > 0)
+	})
 }
 
 // Headroom is what mounts need to know of free space.

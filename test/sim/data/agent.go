@@ -77,9 +77,7 @@ func (a *agent) session() {
 			return
 		}
 	}
-	for end := s.w.Now + beat; s.w.plan.ssds && s.leader == c && s.audited != c && s.w.Now < end; { // as chunkd does
-		s.w.Sleep(seed.Ms)
-	}
+	s.showDoubts(c)
 	a.listen, a.changes, a.damaged = true, replica.Changes{}, s.brokenChunks()
 	report := wire.Report{Last: true}
 	s.store.Chunks(func(id chunk.ID, info segment.Info) bool {

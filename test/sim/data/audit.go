@@ -30,6 +30,13 @@ func (s *server) audit() {
 	}
 }
 
+// showDoubts waits, as package chunkd does, until a leader has heard of the doubted copies.
+func (s *server) showDoubts(c *link.Conn) {
+	for end := s.w.Now + beat; s.leader == c && s.audited != c && len(s.ledger().Doubted()) > 0 && s.w.Now < end; {
+		s.w.Sleep(seed.Ms)
+	}
+}
+
 // auditHost is the server as a replica.AuditHost.
 type auditHost struct{ orderHost }
 

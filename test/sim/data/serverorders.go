@@ -93,6 +93,7 @@ func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) {
 
 func (h orderHost) Report() error {
 	h.leader = h.conn
+	h.showDoubts(h.conn)
 	return h.agent.pass(h.conn)
 }
 

@@ -33,6 +33,9 @@ func (s *server) write(r *link.Request) {
 		w.forward()
 	}
 	t, err := w.store()
+	if u := s.w.unwritten; u != nil && err == nil {
+		u.written[w.m.Chunk] = true
+	}
 	if m := &w.m; s.w.Tracing() {
 		s.w.Notef("%s: %d bytes at %d of chunk %v, version %v..%v: %v", s.h, m.Len, m.Off, m.Chunk, m.Min, m.Version, err)
 	}

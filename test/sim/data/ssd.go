@@ -18,6 +18,51 @@ import (
 type ssd struct {
 	alone *sim.Disk // the hard disk; nil: the chunkserver has no log
 	lost  bool      // see segment.Ledger.LogLost
+
+	absence *state.ServerAbsent // that the present leader has found in the changelog since the loss, or nil
+}
+
+// unwrittenLeases finds the one case in which a chunk is rightly named as missing though it has lost nothing. A leader has
+// inherited the lease of a fresh chunk, which was never written. A chunkserver has lost its log, and by the changelog it
+// may be in the set. All disks and the changelog would be the same if it had been the whole set, and had acknowledged
+// writes.
+type unwrittenLeases struct {
+	written, inherited, suspected map[chunk.ID]bool
+}
+
+// follow is told of an entry before it is applied. It ends the run when such a chunk is given up: programs expect no error.
+func (u *unwrittenLeases) follow(w *world, op state.Op) {
+	st := w.truth.st
+	switch op := op.(type) {
+	case *state.BeginTerm:
+		st.Leases(func(k state.ChunkInfo) bool {
+			u.inherited[k.ID] = true
+			return true
+		})
+		for _, h := range w.servers {
+			h.ssd.absence = nil
+		}
+	case *state.ServerSeen:
+		if absence, ok := state.AbsenceOf(st, op.ID); ok {
+			i := slices.IndexFunc(w.servers, func(h *serverHost) bool { return h.id == op.ID })
+			w.servers[i].ssd.absence = &absence
+		}
+	case *state.LeaseDrop:
+		k, _ := st.Chunk(op.Chunk)
+		if k.Fresh && op.Version != 0 && u.inherited[k.ID] && u.suspected[k.ID] && !u.written[k.ID] {
+			w.stats.SSDs.Undecidable++
+			w.Failf("nobody can know that chunk %v was never written", k.ID)
+		}
+	}
+}
+
+// suspect is told of the chunks for which a chunkserver makes empty copies.
+func (u *unwrittenLeases) suspect(h *serverHost, ids []chunk.ID) {
+	for _, id := range ids {
+		if a := h.ssd.absence; a == nil || slices.Contains(a.Leases, id) {
+			u.suspected[id] = true
+		}
+	}
 }
 
 // ssdFate is what a crash does to an SSD.
@@ -32,11 +77,12 @@ const (
 type SSDStats struct {
 	Failed, Missing, Outdated int // while their chunkservers ran; and the fates of crashes
 	Discarded, Named          int // copies, and files
+	Undecidable               int // runs that unwrittenLeases has ended
 }
 
 func (s *SSDStats) add(o *SSDStats) {
 	s.Failed, s.Missing, s.Outdated = s.Failed+o.Failed, s.Missing+o.Missing, s.Outdated+o.Outdated
-	s.Discarded, s.Named = s.Discarded+o.Discarded, s.Named+o.Named
+	s.Discarded, s.Named, s.Undecidable = s.Discarded+o.Discarded, s.Named+o.Named, s.Undecidable+o.Undecidable
 }
 
 // RunWithSSDs is a run whose chunkservers have SSDs and lose them: a site (ssdsite.go), or a world of programs and faults.
@@ -44,8 +90,9 @@ func RunWithSSDs(n uint64, trace io.Writer) (Stats, error) {
 	if n%3 != 0 {
 		return playSite(n, trace, (*site).drawSSDs)
 	}
-	return play(n, trace, func(w *world) {
+	stats, err := play(n, trace, func(w *world) {
 		w.draw(1)
+		w.unwritten = &unwrittenLeases{map[chunk.ID]bool{}, map[chunk.ID]bool{}, map[chunk.ID]bool{}}
 		p := &w.plan
 		p.ssds, p.servers, p.goal, p.pause = true, 3+w.Rng.IntN(2), uint8(2+w.Rng.IntN(2)), 3*p.pause
 		if n%2 == 0 {
@@ -54,6 +101,10 @@ func RunWithSSDs(n uint64, trace io.Writer) (Stats, error) {
 		w.start()
 		w.After(1500*seed.Ms, w.loseAnySSD)
 	})
+	if stats.SSDs.Undecidable > 0 {
+		err = nil
+	}
+	return stats, err
 }
 
 // useSSD is called when a process has opened its store.
@@ -94,7 +145,7 @@ func (h *serverHost) crashWith(fate ssdFate) {
 	}
 	h.disk, h.ssd.alone = h.ssd.alone, nil
 	if fate == ssdMissing {
-		h.ssd.lost = true
+		h.ssd.lost, h.ssd.absence = true, nil
 		w.stats.SSDs.Missing++
 	} else {
 		w.stats.SSDs.Outdated++
@@ -148,6 +199,9 @@ type lostLogDisk struct {
 }
 
 func (d lostLogDisk) MakeEmpty(ids []chunk.ID) error {
+	if u := d.w.unwritten; u != nil {
+		u.suspect(d.h, ids)
+	}
 	d.yield()
 	return d.flushed(segment.Repair{Store: d.store.Store}.MakeEmpty(ids))
 }

@@ -104,6 +104,9 @@ func (t *truth) committed(list []journal.Committed, leads bool) {
 
 func (t *truth) apply(e *state.Entry) {
 	path, striped := pathOf(t.st, e.Op)
+	if u := t.w.unwritten; u != nil {
+		u.follow(t.w, e.Op)
+	}
 	res := t.st.Apply(e)
 	if t.w.Tracing() {
 		t.w.Notef("log %d: session %d: %T %+v: %v", t.index, e.Session, e.Op, e.Op, res.Code)

@@ -56,6 +56,8 @@ type world struct {
 	snapper  *snapper    // nil: it has no read-only snapshots
 	naming   *naming     // nil: programs use files
 
+	unwritten *unwrittenLeases // nil: it is no world that loses SSDs
+
 	after situation // for Stats.Kept
 
 	variation *rand.Rand // see drawDisabled
