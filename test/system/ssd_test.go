@@ -64,6 +64,7 @@ func TestSSDLostInACrash(t *testing.T) {
 		t.Errorf("varve missing:\n%s", out)
 	}
 	c.varve("filerepair", files[1].Name())
+	c.sh(`cat $M/one/log > /dev/null`)
 	c.healed(time.Minute)
 	c.down()
 	c.up()
