@@ -1,6 +1,7 @@
 package moosefs
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -51,6 +52,8 @@ func hideWrites(t *testing.T) *varve {
 	settle()
 	c.shell("mfsmakesnapshot future shared")
 	c.loseChangelogs()
+	v.refuses(formerBytes, "run", "")
+	v.remount()
 	v.succeeds("will read all data", "run", "")
 	if out, err := v.verify(); err == nil || !strings.Contains(out, "--compare") {
 		t.Fatal("no write was hidden:", out)
@@ -102,10 +105,30 @@ func TestChunksThatAreReplacedBetweenPasses(t *testing.T) {
 	v.succeeds("", "run", "")
 	c.shell(`truncate -s 64M appended; echo new > part; mfsappendchunks appended part; rm part`)
 	settle()
-	v.refuses("mount it again", "finish", "")
+	v.refuses(formerBytes, "finish", "")
 	v.remount()
 	v.succeeds("", "finish", "")
 	if got := must(t, "tail", "-qc", "4", v.mount+"/written", v.mount+"/appended", v.mount+"/kept"); got != "new\nnew\nold\n" {
+		t.Errorf("the files end with %q", got)
+	}
+}
+
+// No complete pass has had the file, but the mount has its old chunks all the same.
+func TestChunksThatADroppedPassHasRead(t *testing.T) {
+	c := startMooseFS(t)
+	v := startVarve(c)
+	c.shell(`for at in 0 64; do echo old | dd of=f bs=1M seek=$at conv=notrunc; done`)
+	settle()
+	if _, err := v.pass(5*time.Second, "run", "", "--limit", "1MB/s"); err != context.DeadlineExceeded {
+		t.Fatal("the pass was not killed:", err)
+	}
+	c.shell(`mfsmakesnapshot f kept; truncate -s 64M f; echo new > part; mfsappendchunks f part; rm part`)
+	settle()
+	if out, _ := v.pass(time.Minute, "finish", "", "--quiet", "0s", "--restart"); strings.Contains(out, formerBytes) {
+		v.remount()
+		v.succeeds("", "finish", "", "--restart")
+	}
+	if got := must(t, "tail", "-qc", "4", v.mount+"/f", v.mount+"/kept"); got != "new\nold\n" {
 		t.Errorf("the files end with %q", got)
 	}
 }
@@ -119,7 +142,14 @@ func TestLargeDirectory(t *testing.T) {
 	for i := range count {
 		ok(t, os.Link(c.users+"/f", fmt.Sprintf("%s/a/large/%0255d", c.users, i)))
 	}
-	v.succeeds("", "finish", "")
+	v.source = c.dir + "/sub" // at whose top it is
+	c.mount(v.source+"/top", "-S", "/a/large")
+	v.succeeds("", "run", "/top")
+	if names, err := os.ReadDir(v.mount + "/top"); err != nil || len(names) != count+1 {
+		t.Error(len(names), err)
+	}
+	v.source = c.from
+	v.succeeds("", "finish", "/a")
 	if names, err := os.ReadDir(v.mount + "/a/large"); err != nil || len(names) != count+1 {
 		t.Error(len(names), err)
 	}
@@ -162,6 +192,9 @@ func TestCancel(t *testing.T) {
 	eventually(t, "the pass", func() bool {
 		return strings.Contains(must(t, v.program, "mirror", "status", "--config", v.home+"/client.toml", v.mount+"/part"), "copying")
 	})
+	if out, err := exec.Command(v.program, append(cancel.Args[1:], "--state", v.dir+"/other")...).CombinedOutput(); err == nil {
+		t.Fatalf("a mirror was emptied without the state of an import: %s", out)
+	}
 	must(t, cancel.Args...)
 	if err := <-ended; err == nil {
 		t.Error("the pass has gone on")
@@ -169,7 +202,9 @@ func TestCancel(t *testing.T) {
 	if left := must(t, "find", c.dir+"/state", v.mount+"/part", "-mindepth", "1"); left != "" {
 		t.Error("the import has left ", left)
 	}
-	settle()
+	v.succeeds("", "run", "/part")
+	must(t, "rm", "-r", v.dir+"/state")
+	must(t, append(cancel.Args, "--force")...)
 	v.succeeds("", "finish", "/part")
 	if out, err := cancel.CombinedOutput(); err == nil {
 		t.Errorf("a finished import was called off: %s", out)

@@ -21,6 +21,9 @@ import (
 	"github.com/varvefs/varve/test/seeds"
 )
 
+// formerBytes is in the refusal of a mount whose cache of chunks may be stale.
+const formerBytes = "may show former bytes"
+
 // varve is a cluster with a mount.
 type varve struct {
 	*cluster
@@ -57,7 +60,7 @@ func (v *varve) pass(limit time.Duration, verb, dir string, more ...string) (out
 // killedPass repeats a command, which it kills ever later, until that ends by itself.
 func (v *varve) killedPass(r *rand.Rand, verb, dir string, more ...string) (out string, err error) {
 	for limit := 100 * time.Millisecond; ; limit += limit / 2 {
-		if out, err = v.pass(limit+time.Duration(r.Int64N(int64(limit))), verb, dir, more...); strings.Contains(out, "may show former bytes") {
+		if out, err = v.pass(limit+time.Duration(r.Int64N(int64(limit))), verb, dir, more...); strings.Contains(out, formerBytes) {
 			v.remount()
 		} else if err != context.DeadlineExceeded {
 			return out, err
@@ -118,7 +121,15 @@ func move(t *testing.T, seed uint64, dir string) {
 			c.restart(c.age)
 		}
 	}
-	busy(func() { v.refuses(c.users, "finish", dir, "--quiet", "3s") })
+	busy(func() {
+		out, err := v.pass(time.Minute, "finish", dir, "--quiet", "3s")
+		for ; strings.Contains(out, formerBytes); out, err = v.pass(time.Minute, "finish", dir, "--quiet", "3s") {
+			v.remount()
+		}
+		if err == nil || !strings.Contains(out, c.users) {
+			t.Fatal("the users were not named:", err)
+		}
+	})
 	time.Sleep(3 * time.Second) // until the mount has sent its last times
 	out, err := v.killedPass(r, "finish", dir, "--quiet", "1s")
 	for end := time.Now().Add(3 * time.Minute); strings.Contains(out, "has died while it wrote") && time.Now().Before(end); {
@@ -239,16 +250,35 @@ func sum(t testing.TB, path string) []byte {
 	return h.Sum(nil)
 }
 
-func TestLostChunk(t *testing.T) {
-	c := startMooseFS(t)
-	v := startVarve(c)
-	must(t, "sh", "-c", "cd "+c.users+"; echo lost > lost; echo fine > fine")
+func (c *cluster) loseFirstChunk() {
 	for _, name := range c.servers {
 		c.daemon(name, "stop")
-		must(t, "find", c.dir+"/"+name, "(", "-name", "chunk_0000000000000001_*", "-o", "-name", ".chunkdb", ")", "-delete")
+		must(c, "find", c.dir+"/"+name, "(", "-name", "chunk_0000000000000001_*", "-o", "-name", ".chunkdb", ")", "-delete")
 		c.daemon(name, "start")
 	}
 	c.awaitServers()
+}
+
+func TestChunkThatIsLostAfterItsPass(t *testing.T) {
+	const named = "lost cannot be read in MooseFS; it keeps its earlier copy"
+	c := startMooseFS(t)
+	v := startVarve(c)
+	c.shell("echo lost > lost; sleep 3; echo fine > fine")
+	v.succeeds("", "run", "")
+	c.loseFirstChunk()
+	v.refuses(named, "run", "", "--compare")
+	v.refuses("--skip-unreadable", "finish", "", "--quiet", "0s")
+	v.succeeds(named, "finish", "", "--skip-unreadable")
+	if got := must(t, "cat", v.mount+"/lost"); got != "lost\n" {
+		t.Errorf("the copy has %q", got)
+	}
+}
+
+func TestLostChunk(t *testing.T) {
+	c := startMooseFS(t)
+	v := startVarve(c)
+	c.shell("echo lost > lost; echo fine > fine")
+	c.loseFirstChunk()
 	v.refuses("lost cannot be read", "run", "")
 	if got := must(t, "stat", "-c", "%s %a", v.mount+"/lost", v.mount+"/fine"); got != "0 0\n5 644\n" {
 		t.Fatal(got)

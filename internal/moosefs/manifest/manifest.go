@@ -45,6 +45,11 @@ var (
 type Header struct {
 	Snap   delta.Snap `json:"snapshot"` // that the pass ends with
 	Writes Writes     `json:"writes"`
+	// Session is that of the mount whose cache of chunks was checked, and LastSession the highest that MooseFS had.
+	Session     uint32 `json:"session,omitempty"`
+	LastSession uint32 `json:"last_session,omitempty"`
+	// Uncompared are the chunks that MooseFS could not read for a comparison. The pass tries them again.
+	Uncompared []metadata.ChunkID `json:"uncompared,omitempty"`
 	// Asked says that the entries are what the master has shown. Version 0.5.0 derived them from the changelog.
 	Asked bool `json:"asked,omitempty"`
 	// Tracked says that each write since the bytes were copied or compared had its line in the changelog.

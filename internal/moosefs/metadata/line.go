@@ -64,12 +64,12 @@ func (l Line) Repairs() bool { return string(l.Op) == "REPAIR" }
 // Appends reports whether the line is of mfsappendchunks, which tells no mount of the file's new chunks.
 func (l Line) Appends() bool { return string(l.Op) == "APPEND" }
 
-// Acquired returns the file that a session has opened, or 0.
-func (l Line) Acquired(session uint32) Ino {
-	if string(l.Op) != "ACQUIRE" || l.args.u32() != session {
-		return 0
+// Held returns the file that a session has acquired or released, or 0.
+func (l Line) Held(session uint32) (ino Ino, acquires bool) {
+	if acquires = string(l.Op) == "ACQUIRE"; !acquires && string(l.Op) != "RELEASE" || l.args.u32() != session {
+		return 0, false
 	}
-	return l.args.ino()
+	return l.args.ino(), acquires
 }
 
 func (f *fields) next() []byte {

@@ -89,7 +89,7 @@ func (m *Mount) readParams(below string) error {
 	case err != nil && m.has(".saunafs_tweaks"):
 		return errors.New("it is on a mount of SaunaFS; " + otherVersions)
 	case err != nil:
-		return errors.New("it is not on a mount of MooseFS 3.0.117 or later; mount that with mfsmount, and use no bind mount")
+		return errors.New("it is not on a mount of MooseFS; mount that with mfsmount, and use no bind mount")
 	case flags&sessionMapAll != 0 || !strings.HasPrefix(params["master_maproot"], "0:"):
 		return errors.New("its export maps users to others, so it may not show all files as they are; give this host a line with " +
 			"maproot=0 and without mapall in mfsexports.cfg, and mount again")

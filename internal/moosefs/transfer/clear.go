@@ -21,6 +21,8 @@ import (
 // emptySnap begins the name of a snapshot that has nothing, and so needs no manifest.
 const emptySnap = snapPrefix + "empty"
 
+func isEmpty(snapshot string) bool { return IsOwn(snapshot) && strings.HasPrefix(snapshot, emptySnap) }
+
 // empty removes the copy. A mirror cannot lose its newest snapshot, so it gets an empty one, which remembers the source
 // of an earlier pass.
 func empty(ctx context.Context, site *pull.Site, dir mirror.Dir, t *receive.Target, earlier delta.UUID) (delta.Snap, error) {
@@ -75,7 +77,7 @@ func Cancel(ctx context.Context, site *pull.Site, dir mirror.Dir, isMirror bool,
 	if err != nil {
 		return err
 	}
-	snaps = slices.DeleteFunc(snaps, func(s wire.SnapInfo) bool { return !s.Received || !strings.HasPrefix(s.Name, emptySnap) })
+	snaps = slices.DeleteFunc(snaps, func(s wire.SnapInfo) bool { return !s.Received || !isEmpty(s.Name) })
 	if len(snaps) == 0 {
 		return ErrNotBegun
 	}

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -27,7 +27,7 @@ const (
 )
 
 // compareAnew makes a pass that asks for all inodes and compares that, or goes on with a comparison that has begun.
-func (im *Import) compareAnew(ctx context.Context, skipUnreadable bool) error {
+func (im *Import) compareAnew(ctx context.Context) error {
 	for im.next != nil || im.base.compared == 0 {
 		if res, err := im.pass(ctx, refresh.All, false); err != nil {
 			return err
@@ -35,16 +35,16 @@ func (im *Import) compareAnew(ctx context.Context, skipUnreadable bool) error {
 			break
 		}
 	}
-	return im.compare(ctx, skipUnreadable)
+	return im.compare(ctx)
 }
 
 // comparison reads the chunks of the base on both sides, and notes those that differ as stale. The next pass copies them.
+// One that MooseFS cannot read keeps its copy, which may be all that is left, and each later pass tries it again.
 type comparison struct {
 	*Import
-	top            inode.Ino // in the newest snapshot
-	skipUnreadable bool
-	pacer          pacer
-	began          time.Time
+	top   inode.Ino // in the newest snapshot
+	pacer pacer
+	began time.Time
 
 	first     []manifest.Index // for each shared chunk: the entry that has it first
 	equal     []atomic.Bool    // there
@@ -55,22 +55,31 @@ type comparison struct {
 type suspect struct {
 	entry   manifest.Index
 	index   uint32
+	id      metadata.ChunkID
 	isFirst bool // of all places that share it
 }
 
-// compare must not be called while a pass is under way, whose records depend on the flaws of the base.
-func (im *Import) compare(ctx context.Context, skipUnreadable bool) error {
+// newComparison must not be called while a pass is under way, whose records depend on the flaws of the base.
+func (im *Import) newComparison(ctx context.Context) (*comparison, error) {
 	m, err := im.target.Mirror(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &comparison{
+		Import: im, top: im.Dir.Ino.In(m.Newest.ID), pacer: pacer{limit: im.Limit}, began: time.Now(),
+		first: make([]manifest.Index, im.base.SharedLen()), equal: make([]atomic.Bool, im.base.SharedLen()),
+	}, im.checkSession(im.base)
+}
+
+// compare goes through all chunks, from where an earlier command has stopped.
+func (im *Import) compare(ctx context.Context) error {
+	c, err := im.newComparison(ctx)
 	if err != nil {
 		return err
 	}
 	im.Comparing()
 	im.do("comparing all data")
 	base := im.base
-	c := &comparison{
-		Import: im, top: im.Dir.Ino.In(m.Newest.ID), skipUnreadable: skipUnreadable, pacer: pacer{limit: im.Limit}, began: time.Now(),
-		first: make([]manifest.Index, base.SharedLen()), equal: make([]atomic.Bool, base.SharedLen()),
-	}
 	for i := base.compared; i < base.Len(); i++ {
 		if e := base.Entry(i); e.Chunks() > 0 {
 			im.total.Add(e.Size)
@@ -81,11 +90,7 @@ func (im *Import) compare(ctx context.Context, skipUnreadable bool) error {
 		for size := uint64(0); at < base.Len() && len(batch) < batchChunks && size < batchBytes; at++ {
 			batch, size = c.appendSuspects(batch, at), size+base.Entry(at).Size
 		}
-		err := parallel.Each(ctx, readers, len(batch), func(ctx context.Context, i int) error { return c.check(ctx, batch[i]) })
-		if base.unload(); err == nil {
-			err = c.noteProgress(ctx, at)
-		}
-		if err != nil {
+		if err := c.checkAll(ctx, batch, comparedUntil, uint64(at)); err != nil {
 			return err
 		}
 	}
@@ -93,14 +98,51 @@ func (im *Import) compare(ctx context.Context, skipUnreadable bool) error {
 	return nil
 }
 
-// noteProgress also makes the next pass wait for the lines of all writes that this one has seen.
-func (c *comparison) noteProgress(ctx context.Context, at manifest.Index) error {
+// retry follows a pass, and returns the paths of the files that still have chunks which cannot be compared.
+func (im *Import) retry(ctx context.Context) (paths []string, err error) {
+	base := im.base
+	if len(base.Uncompared) == 0 {
+		return nil, nil
+	}
+	c, err := im.newComparison(ctx)
+	if err != nil {
+		return nil, err
+	}
+	im.do("comparing what MooseFS could not read")
+	var batch, ofEntry []suspect
+	for at := range base.Len() {
+		ofEntry = c.appendSuspects(ofEntry[:0], at)
+		for _, s := range ofEntry {
+			if _, found := slices.BinarySearch(base.Uncompared, s.id); found {
+				batch = append(batch, s)
+				im.total.Add(uint64(manifest.Within(base.Entry(at).Size, s.index)))
+			}
+		}
+	}
+	if err := c.checkAll(ctx, batch, retried, 0); err != nil {
+		return nil, err
+	}
+	for _, s := range batch {
+		if base.uncompared[s.id] {
+			paths = append(paths, base.pathOf(s.entry))
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths), nil
+}
+
+// checkAll then notes the progress. It also makes the next pass wait for the lines of all writes that it has seen.
+func (c *comparison) checkAll(ctx context.Context, batch []suspect, progress flaw, at uint64) error {
+	err := parallel.Each(ctx, readers, len(batch), func(ctx context.Context, i int) error { return c.check(ctx, batch[i]) })
+	if c.base.unload(); err != nil {
+		return err
+	}
 	version, err := c.Source.Version(ctx)
 	if err == nil {
 		err = c.base.add(readUntil, version, 0)
 	}
 	if err == nil {
-		err = c.base.add(comparedUntil, uint64(at), 0)
+		err = c.base.add(progress, at, 0)
 	}
 	return err
 }
@@ -111,7 +153,7 @@ func (c *comparison) appendSuspects(batch []suspect, at manifest.Index) []suspec
 		if e.Chunk(index) == 0 || c.base.forDiff().Spoiled(e.Ino, index) {
 			continue
 		}
-		s := suspect{entry: at, index: index}
+		s := suspect{entry: at, index: index, id: e.Chunk(index)}
 		if n, shared := c.base.Shared(&e, index); shared && c.first[n] == 0 {
 			c.first[n], s.isFirst = at, true
 		}
@@ -123,18 +165,15 @@ func (c *comparison) appendSuspects(batch []suspect, at manifest.Index) []suspec
 // check passes over a chunk that another file shares and has right. Within one file, Varve shares none.
 func (c *comparison) check(ctx context.Context, s suspect) error {
 	e := c.base.Entry(s.entry)
-	chunk := source.Chunk{Path: c.base.Path(s.entry), Ino: e.Ino, ID: e.Chunk(s.index), Index: s.index, Length: manifest.Within(e.Size, s.index)}
+	chunk := source.Chunk{Path: c.base.Path(s.entry), Ino: e.Ino, ID: s.id, Index: s.index, Length: manifest.Within(e.Size, s.index)}
 	n, shared := c.base.Shared(&e, s.index)
 	if shared && c.first[n] != s.entry && c.equal[n].Load() {
 		c.total.Add(-uint64(chunk.Length))
 		return nil
 	}
 	switch equal, err := c.isEqual(ctx, &chunk); {
-	case errors.Is(err, source.ErrUnreadable) && c.skipUnreadable: // the copy may be all that is left
-		return nil
 	case errors.Is(err, source.ErrUnreadable):
-		return fmt.Errorf("%q cannot be compared, as %w; bring its chunkservers back, mend it with mfsfilerepair, or remove it. "+
-			"'varve import finish --skip-unreadable' keeps its copy as it is", c.base.pathOf(s.entry), err)
+		return c.base.add(flawUncompared, uint64(s.id), 0)
 	case err != nil && !errors.Is(err, source.ErrGone) && !errors.Is(err, source.ErrReplaced):
 		return err
 	case err != nil || !equal:

@@ -26,7 +26,7 @@ const (
 	maxNamed   = 10
 )
 
-// ErrUnreadable is for a last pass with Result.Unreadable.
+// ErrUnreadable is for a last pass with Result.Unreadable or Uncompared.
 var ErrUnreadable = errors.New("MooseFS cannot read some files")
 
 // ErrNotBegun is for a directory that is no mirror, and has no pass of this state.
@@ -60,7 +60,7 @@ func (im *Import) Finish(ctx context.Context, t *receive.Target, o Ending) error
 func (im *Import) lastPass(ctx context.Context, o Ending) (err error) {
 	switch {
 	case im.Compare || im.next == nil && im.base.compared > 0: // the latter was interrupted
-		err = im.compareAnew(ctx, o.SkipUnreadable)
+		err = im.compareAnew(ctx)
 	case im.next != nil:
 		_, err = im.pass(ctx, refresh.Touched, false)
 	}
@@ -77,10 +77,10 @@ func (im *Import) lastPass(ctx context.Context, o Ending) (err error) {
 		switch err := im.checkQuiet(ctx); {
 		case err != nil:
 			return err
-		case len(res.Unreadable) > 0 && !o.SkipUnreadable:
+		case len(res.Unreadable)+len(res.Uncompared) > 0 && !o.SkipUnreadable:
 			return ErrUnreadable
 		case !im.base.proven():
-			if err := im.compare(ctx, o.SkipUnreadable); err != nil {
+			if err := im.compare(ctx); err != nil {
 				return err
 			}
 			try = 0
@@ -151,8 +151,8 @@ func (e *ChangingError) Error() string {
 	if e.Locked {
 		wait = ". A mount that has died while it wrote counts as a writer for up to three minutes"
 	}
-	return fmt.Sprintf("MooseFS still changes, in %d places such as %s\n%s: %s\nstop their programs or make the exports "+
-		"read-only, and run the command again%s", e.Count, strings.Join(e.Paths, ", "), who, strings.Join(e.Mounts, ", "), wait)
+	return fmt.Sprintf("MooseFS still changes, as in %s; changes in all: %d\n%s: %s\nstop their programs or make the exports "+
+		"read-only, and run the command again%s", strings.Join(e.Paths, ", "), e.Count, who, strings.Join(e.Mounts, ", "), wait)
 }
 
 // changes returns nil if im.next equals the base.

@@ -23,12 +23,13 @@ type moose struct {
 	recorded.Master
 	dir string
 
-	rand   *rand.Rand
-	writes map[metadata.ChunkID]int
-	reads  map[metadata.ChunkID]int
-	lost   metadata.ChunkID
-	hidden string
-	onRead func() // is called with the lock held
+	rand    *rand.Rand
+	writes  map[metadata.ChunkID]int
+	reads   map[metadata.ChunkID]int
+	lost    metadata.ChunkID
+	hidden  string
+	session uint32
+	onRead  func() // is called with the lock held
 }
 
 func ok(t *testing.T, err error) {
@@ -40,7 +41,7 @@ func ok(t *testing.T, err error) {
 func newMoose(t *testing.T, seed uint64) *moose {
 	return &moose{
 		T: t, dir: t.TempDir(), rand: rand.New(rand.NewPCG(seed, 0)), writes: map[metadata.ChunkID]int{},
-		reads: map[metadata.ChunkID]int{}, onRead: func() {},
+		reads: map[metadata.ChunkID]int{}, onRead: func() {}, session: ownSession,
 	}
 }
 
@@ -88,7 +89,7 @@ func (m *moose) do(operations ...string) { m.log(recorded.Do(m.Tree, operations.
 
 func (m *moose) Top(*metadata.Tree) (metadata.Ino, error) { return metadata.Root, nil }
 
-func (m *moose) Session() (uint32, error) { return ownSession, nil }
+func (m *moose) Session() (uint32, error) { return m.session, nil }
 
 func (m *moose) Hides(name string) bool { return name == m.hidden }
 

@@ -44,9 +44,6 @@ type watcher struct {
 	from    uint32 // the time of the first line behind the last gap
 	chunks  map[metadata.ChunkID]bool
 	files   map[metadata.Ino]bool
-
-	session  uint32                // of the mount
-	appended map[metadata.Ino]bool // files of the base that it has not opened anew since
 }
 
 func (w *watcher) see(l metadata.Line) {
@@ -61,14 +58,15 @@ func (w *watcher) see(l metadata.Line) {
 	if id := l.Overwritten(); id != 0 && id <= w.base.Highest {
 		w.chunks[id] = true
 	}
-	delete(w.appended, l.Acquired(w.session))
 	if i, found := w.base.Find(l.Edited()); found {
 		e := w.base.Entry(i)
-		if e.Small() || l.Repairs() || l.Appends() && l.Version < w.base.until { // see checkCache
+		if e.Small() || l.Repairs() {
 			w.files[e.Ino] = true
 		}
-		if l.Appends() {
-			w.appended[e.Ino] = true
+		if l.Appends() && l.Version < w.base.until { // see mountCache; other files may share what was read
+			for index := range e.Chunks() {
+				w.chunks[e.Chunk(index)] = true
+			}
 		}
 		if w.lookups++; w.lookups%unloadEvery == 0 {
 			w.base.unload()
@@ -86,31 +84,6 @@ func (w *watcher) writes(t *metadata.Tree) manifest.Writes {
 	}
 }
 
-// checkCache refuses a mount that may read a file's former chunks. It remembers them for as long as it has the file
-// acquired, also if that is cut at the border of a chunk and then appended to. A gap may hide such lines.
-func (w *watcher) checkCache(t *metadata.Tree) error {
-	if !w.gap && len(w.appended) == 0 {
-		return nil
-	}
-	for _, ino := range t.OpenIn(w.session) {
-		if i, found := w.base.Find(ino); found && (w.appended[ino] || w.gap && hasReplaced(t, w.base.Entry(i))) {
-			return fmt.Errorf("the mount of --from may show former bytes of %q, to which mfsappendchunks may have added; unmount it, "+
-				"mount it again, and repeat the command", w.base.pathOf(i))
-		}
-	}
-	return nil
-}
-
-// hasReplaced reports whether a file has another chunk in the place of one that it had.
-func hasReplaced(t *metadata.Tree, was manifest.Entry) bool {
-	for index, id := range t.AppendChunks(nil, was.Ino) {
-		if old := was.Chunk(uint32(index)); id != 0 && old != 0 && id != old {
-			return true
-		}
-	}
-	return false
-}
-
 func (im *Import) errBehind(has, needs uint64, what string) error {
 	return fmt.Errorf("the metadata in %s ends at version %d, but %s is at %d; name the directory of the master or of a "+
 		"metalogger that runs, or copy it again", im.Metadata, has, what, needs)
@@ -126,19 +99,22 @@ type view struct {
 	*metadata.Tree
 	top    metadata.Ino
 	writes manifest.Writes
+	cache  *mountCache
 }
 
 // look returns a tree that is not older than any byte of the copy. So a chunk that has not changed in it is right there.
 func (im *Import) look(ctx context.Context, depth refresh.Depth, current bool) (v view, err error) {
 	w := watcher{base: im.base, next: im.base.Version, chunks: map[metadata.ChunkID]bool{}, files: map[metadata.Ino]bool{}}
-	if w.appended = map[metadata.Ino]bool{}; im.base.Len() == 0 {
+	if im.base.Len() == 0 {
 		w.next = math.MaxUint64
 	}
-	if w.session, err = im.Source.Session(); err != nil {
+	session, err := im.Source.Session()
+	if err != nil {
 		return v, err
 	}
+	v.cache = newMountCache(session, im.base)
 	r := refresh.Refresher{Master: im.Source, Depth: depth, Base: im.base.Manifest, Unload: im.base.unload}
-	tree, log, exact, err := im.load(ctx, &w, &r, current)
+	tree, log, exact, err := im.load(ctx, &w, v.cache, &r, current)
 	if err != nil {
 		return v, err
 	}
@@ -155,8 +131,11 @@ func (im *Import) look(ctx context.Context, depth refresh.Depth, current bool) (
 	if err == nil && !exact && (r.Contradicted > r.Agreed || im.behind && im.base.Len() == 0 && r.Agreed == 0 && r.Tried > 0) {
 		err = im.errOtherCluster(fmt.Sprintf("of %d inodes that were tried, %d have the same ctime", r.Tried, r.Agreed))
 	}
-	if im.base.Len() > 0 && err == nil {
-		v.writes, err = w.writes(tree), w.checkCache(tree)
+	if err == nil {
+		err = v.cache.check(tree)
+	}
+	if im.base.Len() > 0 {
+		v.writes = w.writes(tree)
 	}
 	// The changelog of an idle master does not show that the lock of a dead writer has expired.
 	maps.DeleteFunc(tree.Locked, func(_ metadata.ChunkID, until uint32) bool { return int64(until)+skewSeconds < time.Now().Unix() })
@@ -186,7 +165,8 @@ func (im *Import) walk(ctx context.Context, r *refresh.Refresher, log *source.Lo
 }
 
 // load reads the image and its lines. exact says that they end at the very version of the master.
-func (im *Import) load(ctx context.Context, w *watcher, r *refresh.Refresher, current bool) (_ *metadata.Tree, _ *source.Log, exact bool, err error) {
+func (im *Import) load(ctx context.Context, w *watcher, cache *mountCache, r *refresh.Refresher,
+	current bool) (_ *metadata.Tree, _ *source.Log, exact bool, err error) {
 	live, err := im.Source.Version(ctx)
 	if err == nil {
 		err = r.AskClasses(ctx)
@@ -194,7 +174,9 @@ func (im *Import) load(ctx context.Context, w *watcher, r *refresh.Refresher, cu
 	if err != nil {
 		return nil, nil, false, err
 	}
-	tree, log, err := im.Metadata.Load(ctx, r.See, w.next-1, w.see)
+	sinceImage := func(t *metadata.Tree, l metadata.Line) { cache.see(l); r.See(t, l) }
+	sinceBase := func(l metadata.Line) { cache.see(l); w.see(l) }
+	tree, log, err := im.Metadata.Load(ctx, sinceImage, w.next-1, sinceBase)
 	if earlier := cmp.Or(im.next, im.base); err == nil && earlier.Len() > 0 && tree.Cluster != earlier.Cluster {
 		err = fmt.Errorf("the metadata in %s is of cluster %016X, but the earlier passes were of %016X; check --metadata",
 			im.Metadata, tree.Cluster, earlier.Cluster)
@@ -282,6 +264,10 @@ func (im *Import) store(ctx context.Context, depth refresh.Depth, current bool, 
 	h := manifest.Header{
 		Snap:   delta.Snap{UUID: id, Name: snapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()},
 		Writes: v.writes, Asked: true, Tracked: im.base.proven() && !v.writes.Gap,
+		Session: v.cache.session, Uncompared: im.base.stillUncompared(),
+	}
+	for session := range v.Sessions {
+		h.LastSession = max(h.LastSession, session)
 	}
 	return id, im.state.create(id, func(w io.Writer) error { return manifest.Write(interruptible{ctx, w}, v.Tree, v.top, h) })
 }

@@ -99,6 +99,16 @@ func (p *pass) forDiff() diff.Pass {
 // proven reports whether the bytes of the copy are those of the manifest, but for its flaws and later lines.
 func (p *pass) proven() bool { return p.Tracked || p.compared == p.Len() }
 
+// stillUncompared lists the chunks that the next pass must try again, in order.
+func (p *pass) stillUncompared() []metadata.ChunkID {
+	ids := slices.Collect(maps.Keys(p.uncompared))
+	if !p.isRetried {
+		ids = append(ids, p.Uncompared...)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
 func (p *pass) pathOf(i manifest.Index) string { return cmp.Or(strings.Join(p.Path(i), "/"), ".") }
 
 func (s *state) open(id delta.UUID) (_ *pass, err error) {
@@ -144,6 +154,8 @@ const (
 	flawGone       flaw = "gone"       // inode, 0
 	flawUnreadable flaw = "unreadable" // inode, 0
 	flawStale      flaw = "stale"      // inode, index
+	flawUncompared flaw = "uncompared" // the ID of a chunk that MooseFS could not read for a comparison, 0
+	retried        flaw = "retried"    // 0, 0: the chunks in the manifest's Uncompared were tried again
 	final          flaw = "final"      // 0, 0: the source had not changed after this pass
 	comparedUntil  flaw = "compared"   // the entry before which all bytes were compared with MooseFS, 0
 	readUntil      flaw = "read"       // the master's version after the last read, 0
@@ -159,17 +171,19 @@ type place struct {
 type flaws struct {
 	log *os.File
 
-	mu       sync.RWMutex
-	emptied  map[metadata.Ino]flaw
-	stale    map[place]bool
-	until    uint64
-	compared manifest.Index
-	isFinal  bool
+	mu         sync.RWMutex
+	emptied    map[metadata.Ino]flaw
+	stale      map[place]bool
+	uncompared map[metadata.ChunkID]bool
+	until      uint64
+	compared   manifest.Index
+	isRetried  bool
+	isFinal    bool
 }
 
 // load drops a last line that a crash has cut.
 func (f *flaws) load(path string) (err error) {
-	f.emptied, f.stale = map[metadata.Ino]flaw{}, map[place]bool{}
+	f.emptied, f.stale, f.uncompared = map[metadata.Ino]flaw{}, map[place]bool{}, map[metadata.ChunkID]bool{}
 	if f.log, err = os.OpenFile(path, os.O_RDWR|os.O_APPEND, 0); err != nil {
 		return err
 	}
@@ -195,6 +209,10 @@ func (f *flaws) note(what flaw, a, b uint64) {
 	switch what {
 	case final:
 		f.isFinal = true
+	case retried:
+		f.isRetried = true
+	case flawUncompared:
+		f.uncompared[metadata.ChunkID(a)] = true
 	case readUntil:
 		f.until = max(f.until, a)
 	case comparedUntil:

@@ -3,6 +3,7 @@
 //
 //	transfer.go  a pass
 //	prepare.go   its manifest
+//	cache.go     the check of the chunks that MooseFS's mount remembers
 //	send.go      its records and bytes
 //	settings.go  classes, trash times and quotas, which no record carries
 //	compare.go   the check of all bytes
@@ -19,7 +20,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -93,7 +93,8 @@ type Result struct {
 	Changed, Removed uint64   // inodes and names, also by earlier attempts
 	Read, Shared     uint64   // bytes, by this attempt
 	Again            int      // files that were found moved or replaced when they were read
-	Unreadable       []string // paths
+	Unreadable       []string // paths of the files that were left empty
+	Uncompared       []string // of those that keep an earlier copy of chunks which MooseFS cannot read for a comparison
 }
 
 // Import is a Config at work.
@@ -152,7 +153,7 @@ func (im *Import) attach(ctx context.Context, t *receive.Target) error {
 	im.do("reading the state")
 	if m.Newest != nil {
 		im.newest = m.Newest.UUID
-		if strings.HasPrefix(m.Newest.Name, emptySnap) {
+		if isEmpty(m.Newest.Name) {
 			im.base.Snap = delta.Snap{UUID: m.Newest.UUID, Name: m.Newest.Name}
 		} else if base, err := im.state.open(m.Newest.UUID); err == nil {
 			im.base = base
@@ -178,7 +179,7 @@ func (im *Import) Run(ctx context.Context, t *receive.Target) error {
 	}
 	defer pull.Reporting(ctx, t, im.Progress)()
 	if im.Compare {
-		if err := im.compareAnew(ctx, false); err != nil {
+		if err := im.compareAnew(ctx); err != nil {
 			return err
 		}
 	}
@@ -223,6 +224,8 @@ func (im *Import) pass(ctx context.Context, depth refresh.Depth, last bool) (*Re
 		}
 	} else if _, err := im.Source.Version(ctx); err != nil {
 		return nil, err
+	} else if err := im.checkSession(im.next); err != nil {
+		return nil, err
 	}
 	im.do("comparing")
 	total, err := im.count(ctx, res)
@@ -239,6 +242,9 @@ func (im *Import) pass(ctx context.Context, depth refresh.Depth, last bool) (*Re
 	}
 	im.base.close()
 	im.base, im.next = im.next, nil
+	if res.Uncompared, err = im.retry(ctx); err != nil {
+		return nil, err
+	}
 	im.base.sumUp(res)
 	res.Time, res.Gap, res.Behind = time.Unix(int64(im.base.Time), 0), im.base.Writes.Gap, im.behind
 	res.Proven = im.base.proven()

@@ -333,12 +333,50 @@ func TestCompareMendsBytesAndAttributes(t *testing.T) {
 	m.writes[1]++
 	recorded.Edit(m.Tree, 2, func(in *metadata.Inode) { in.TrashHours = 5 })
 	m.config.Compare, m.lost = true, 1
-	m.fails(m.run(bg), `cannot be compared`)
+	if ok(t, m.run(bg)); fmt.Sprint(m.last.Uncompared, m.last.Unreadable) != "[f g] []" {
+		t.Error(m.last)
+	}
 	m.lost, m.events = 0, nil
+	if ok(t, m.run(bg)); m.last.Uncompared != nil {
+		t.Error(m.last)
+	}
+	m.wantSame(false)
+	m.writes[1]++
+	m.events = nil
 	if ok(t, m.run(bg)); fmt.Sprint(m.events) != "[pass 2 differ pass]" {
 		t.Error(m.events)
 	}
 	m.wantSame(false)
+}
+
+// A write is hidden in a gap, and its chunk is away during the comparison. Then it goes over to another file.
+func TestChunkThatCannotBeCompared(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		m := newLoneMove(t)
+		m.do("ACCESS(1)", "ACCESS(1)")
+		ok(t, m.run(bg))
+		m.do("NEWOP(1)")
+		m.writes[1]++
+		m.lost = 1
+		for _, c := range []struct {
+			want string
+			then []string
+		}{{"[f] []", []string{"MOVE(1,f,1,e):2"}}, {"[e] []", []string{snapshotOfF}}, {"[e g] []", nil}} {
+			if err := m.finish(Ending{}); !errors.Is(err, ErrUnreadable) || fmt.Sprint(m.last.Uncompared, m.last.Unreadable) != c.want {
+				t.Fatal(err, m.last, c.want)
+			}
+			m.do(c.then...)
+		}
+		if returns {
+			m.lost = 0
+		} else {
+			m.writes[1]-- // the copy stays
+		}
+		if ok(t, m.finish(Ending{SkipUnreadable: !returns})); len(m.last.Uncompared) == 0 != returns {
+			t.Error(m.last)
+		}
+		m.wantSame(true)
+	}
 }
 
 // Version 0.5.0 may have misread a line, and has not stored whether there were gaps.
@@ -359,26 +397,92 @@ func TestImportThatAnOlderVersionHasBegun(t *testing.T) {
 	m.wantSame(true)
 }
 
+var acquire, release = fmt.Sprintf("ACQUIRE(%d,2)", ownSession), fmt.Sprintf("RELEASE(%d,2)", ownSession)
+
+// The mount has the file open from before a pass, which may be dropped, and misses what happens to it.
 func TestMountThatMayHaveFormerChunks(t *testing.T) {
-	m := newSmallMove(t)
-	ok(t, m.run(bg))
-	acquire := fmt.Sprintf("ACQUIRE(%d,2)", ownSession)
-	m.do(acquire, "LENGTH(2,0,1)", "APPEND(2,3,0,0)")
-	m.fails(m.run(bg), "mount it again")
-	m.do(fmt.Sprintf("RELEASE(%d,2)", ownSession), acquire)
-	ok(t, m.run(bg))
+	for name, read := range map[string]func(*move){
+		"no pass":        func(*move) {},
+		"a pass":         func(m *move) { ok(m.T, m.run(bg)) },
+		"a dropped pass": func(m *move) { m.interrupt(); m.config.Restart = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newSmallMove(t)
+			m.do(acquire)
+			read(m)
+			m.do("LENGTH(2,0,1)", "APPEND(2,3,0,0)")
+			m.fails(m.finish(Ending{}), "mount it again")
+			m.do(release, acquire)
+			ok(t, m.finish(Ending{}))
+			m.wantSame(true)
+		})
+	}
 }
 
-// A line that is not known counts as a gap. A comparison would read the same former bytes as the pass.
-func TestMountThatMayHaveFormerChunksAfterAGap(t *testing.T) {
+func TestMountCache(t *testing.T) {
+	const lost, appended = "lost", "APPEND(2,2,0,0)"
+	for name, c := range map[string]struct {
+		checked bool // for the base, which is before the operations
+		before  bool // the file was acquired then
+		ops     []string
+		stale   bool
+	}{
+		"acquired since":                {ops: []string{acquire, "WRITE(2,0,0,0):1"}},
+		"acquired before":               {before: true, stale: true},
+		"acquired before a check":       {before: true, checked: true, ops: []string{"ACCESS(2)"}},
+		"appended after a check":        {before: true, checked: true, ops: []string{appended}, stale: true},
+		"appended before":               {ops: []string{appended, acquire}},
+		"released":                      {ops: []string{acquire, appended, release}},
+		"acquired by another mount":     {ops: []string{acquire, appended, "ACQUIRE(1,2)"}, stale: true},
+		"held in a gap":                 {before: true, checked: true, ops: []string{lost, "ACCESS(2)"}, stale: true},
+		"held in a gap at the end":      {checked: true, ops: []string{acquire, lost}, stale: true},
+		"held during an unknown change": {checked: true, ops: []string{acquire, "NEWOP(2)"}, stale: true},
+		"acquired after a gap":          {ops: []string{lost, acquire}},
+		"a working directory":           {ops: []string{fmt.Sprintf("ACQUIRE(%d,1)", ownSession), lost}},
+	} {
+		tree, base := recorded.Tree("CREATE(1,f,1,438,18,7,7,0):2"), noPass()
+		if c.before {
+			recorded.Do(tree, acquire)
+		}
+		if base.Version = tree.Version; c.checked {
+			base.Session = ownSession
+		}
+		cache := newMountCache(ownSession, base)
+		for _, op := range c.ops {
+			if op == lost {
+				recorded.Do(tree, "ACCESS(1)")
+				continue
+			}
+			for l := range recorded.Lines(recorded.Do(tree, op)) {
+				cache.see(l)
+			}
+		}
+		if err := cache.check(tree); err != nil != c.stale {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Nobody has checked what an older mount has cached.
+func TestPassIsResumedOnlyWithItsMountOrANewOne(t *testing.T) {
+	m := newLoneMove(t)
+	m.interrupt()
+	m.session = 1
+	m.fails(m.run(bg), "mount it again")
+	m.session = ownSession + 1
+	if ok(t, m.run(bg)); !m.last.Resumed {
+		t.Error("the pass has begun again")
+	}
+}
+
+// The pass has read other bytes than those of the chunk, and has shared them.
+func TestFileThatWasAppendedToDuringAPass(t *testing.T) {
 	m := newSmallMove(t)
+	m.writes[1]++
+	m.setOnRead(func() { m.do("LENGTH(2,0,1)", "APPEND(2,3,0,0)") })
 	ok(t, m.run(bg))
-	m.do(fmt.Sprintf("ACQUIRE(%d,2)", ownSession), "NEWOP(2)")
-	ok(t, m.run(bg))
-	m.do("NEWOP(2)")
-	recorded.Edit(m.Tree, 2, func(in *metadata.Inode) { in.Chunks[0] = 9 })
-	m.fails(m.finish(Ending{}), "mount it again")
-	m.do(fmt.Sprintf("SESDEL(%d)", ownSession))
+	m.setOnRead(func() {})
+	m.writes[1]--
 	ok(t, m.finish(Ending{}))
 	m.wantSame(true)
 }
@@ -475,7 +579,7 @@ func TestFinishRefuses(t *testing.T) {
 	}
 	m.lost = 0
 	m.setOnRead(func() { m.do("WRITE(2,0,0,0):1", "UNLOCK(1)") })
-	m.fails(m.finish(Ending{}), `"f" (user 7), "g" (user 7)`+"\n"+`these mounts have them open: 10.0.0.1 "/mnt/work"`)
+	m.fails(m.finish(Ending{}), `"f" (user 7), "g" (user 7); changes in all: 2`+"\n"+`these mounts have them open: 10.0.0.1 "/mnt/work"`)
 	m.events = nil
 	m.setOnRead(func() { m.do("ACCESS(1)", fmt.Sprintf("AMTIME(2,99,0,%d)", m.Tree.Attr(2).Ctime), "UNLOCK(99)") })
 	ok(t, m.finish(Ending{}))

@@ -65,7 +65,7 @@ type importing struct {
 }
 
 func (im *importing) command(use, short, long string, run func() error) *cobra.Command {
-	c := dirCommand(use, short, long+dirHelp, cobra.ExactArgs(1), func(c *call) error {
+	c := dirCommand(use, short, long+dirHelp, onlyTarget, func(c *call) error {
 		im.call = c
 		return run()
 	})
@@ -79,6 +79,14 @@ func (im *importing) command(use, short, long string, run func() error) *cobra.C
 	optional(c, &im.readAhead, "read-ahead", "`size` of what is read ahead; each 64MiB keep one more disk busy (default 512MiB)", parseReadAhead)
 	require(c, "metadata", "from")
 	return c
+}
+
+// onlyTarget has a remedy for two directories, as cp and rsync take them.
+func onlyTarget(c *cobra.Command, args []string) error {
+	if len(args) == 2 && c.Flag("from").Value.String() == "" {
+		return errors.New("give the directory of MooseFS with --from, and only that of Varve as an argument")
+	}
+	return cobra.ExactArgs(1)(c, args)
 }
 
 func addStateFlag(c *cobra.Command, state *string) {
@@ -127,6 +135,9 @@ last complete pass.
 		if err == nil && len(im.last.Unreadable) > 0 {
 			return errors.New("MooseFS cannot read the files above, so they are empty and have mode 0; each pass tries them again")
 		}
+		if err == nil && len(im.last.Uncompared) > 0 {
+			return errors.New("MooseFS cannot read the files above, so their copies may be outdated; each pass tries them again")
+		}
 		return err
 	})
 }
@@ -140,7 +151,8 @@ writable, and sets the quotas. --metadata must be the directory of a master or m
 	var im importing
 	c := im.command("finish DIR", "make the last pass, and end the import", long, im.finish)
 	c.Flags().DurationVar(&im.ending.Quiet, "quiet", 15*time.Second, "`time` for which MooseFS must not change")
-	c.Flags().BoolVar(&im.ending.SkipUnreadable, "skip-unreadable", false, "leave files that MooseFS cannot read empty, with mode 0")
+	c.Flags().BoolVar(&im.ending.SkipUnreadable, "skip-unreadable", false, "finish though MooseFS cannot read some files: those that a "+
+		"pass must copy are left empty, with mode 0, and those that it only compares keep their earlier copy")
 	return c
 }
 
@@ -270,7 +282,9 @@ func (im *importing) failedPass(t *receive.Target, cause error) error {
 		}
 		return fmt.Errorf("%w\nthe same command resumes this pass; --restart drops it and begins a new one", cause)
 	case m.Newest != nil:
-		im.found = m
+		if im.found = m; im.ctx.Err() != nil {
+			return fmt.Errorf("%w; the copy stays read-only, and you can repeat the command", cause)
+		}
 	case im.found == nil:
 		return errors.Join(cause, t.Promote(ctx, 0))
 	}
@@ -327,6 +341,9 @@ func (im *importing) passed(r *transfer.Result) {
 	}
 	for _, path := range r.Unreadable {
 		im.warn("%s cannot be read in MooseFS", output.Printable(path))
+	}
+	for _, path := range r.Uncompared {
+		im.warn("%s cannot be read in MooseFS; it keeps its earlier copy, which was not compared", output.Printable(path))
 	}
 	what := "the pass"
 	if r.Resumed {

@@ -22,7 +22,7 @@ extended attributes, and the data or a random sample of it. It prints each diffe
 What has changed on either side since the last pass is a difference, too. DIR is a path on a mount of Varve.`
 	job := verify.Job{Flags: syscall.O_DIRECT} // the kernel's cache goes by the mtime, which can be put back
 	var sample *float64
-	c := &cobra.Command{Use: "verify DIR", Short: short, Long: output.Sentence(short) + long, Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "verify DIR", Short: short, Long: output.Sentence(short) + long, Args: onlyTarget}
 	c.Flags().StringVar(&job.From, "from", "", "`directory` that was moved, on a mount of MooseFS")
 	addSampleFlag(c, &sample)
 	require(c, "from")
@@ -48,7 +48,7 @@ What has changed on either side since the last pass is a difference, too. DIR is
 		case err != nil:
 			return err
 		case job.Differences.Load() > 0:
-			return fmt.Errorf("differences in %s: %d\n%s", compared(), job.Differences.Load(), mending(job.From, job.To))
+			return fmt.Errorf("%s were compared; differences: %d\n%s", compared(), job.Differences.Load(), mending(job.From, job.To))
 		}
 		fmt.Fprintf(c.OutOrStdout(), "%s are the same\n", compared())
 		return nil
@@ -59,6 +59,6 @@ What has changed on either side since the last pass is a difference, too. DIR is
 // mending names the command that removes all differences. Until the import is finished, the directory refuses rsync.
 func mending(from, to string) string {
 	quote := func(dir string) string { return "'" + strings.ReplaceAll(filepath.Clean(dir), "'", `'\''`) + "/'" }
-	return fmt.Sprintf("before the import is finished, 'varve import run --compare' mends them. Afterwards this does, but it also "+
-		"undoes what was written in Varve:\n  rsync -aHAXS --numeric-ids --delete --checksum %s %s", quote(from), quote(to))
+	return fmt.Sprintf("before the import is finished, the next 'varve import run' copies what users have changed since the last, and "+
+		"with --compare it mends all else. Afterwards this does, but it also undoes what was written in Varve:\n  rsync -aHAXS --numeric-ids --delete --checksum %s %s", quote(from), quote(to))
 }
