@@ -127,6 +127,12 @@ func (f *File) readFailure() error {
 	return ErrWritesLost
 }
 
+// AcceptLoss is for a file that its user has had repaired, and so knows to have old bytes or zeros. Writes that the client
+// has given up do not fail its reads any more. A Sync still reports them.
+func AcceptLoss(c *Client, ino inode.Ino) {
+	c.withNode(ino, func(n *node) { n.loss.state = min(n.loss.state, lossFailsSync) })
+}
+
 // syncWrite ends a write with WriteFlags.Sync. It fails if there were more failures than before the write, even if
 // another call has reported them. mu is held before and after.
 func (f *File) syncWrite(ctx context.Context, before uint64) error {

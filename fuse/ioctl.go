@@ -9,6 +9,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
@@ -279,7 +280,12 @@ func (q *toolQuestion) repair() ([]byte, error) {
 	if q.who.Uid != 0 {
 		args.Owner = &q.who.Uid
 	}
-	return q.ask(args)
+	answer, err := q.ask(args)
+	var r wire.RepairReply
+	if err == nil && json.Unmarshal(answer, &r) == nil && r.Erased+r.Repaired > 0 {
+		client.AcceptLoss(q.f.client, q.ino)
+	}
+	return answer, err
 }
 
 func (q *toolQuestion) classes() ([]byte, error) { return q.ask(wire.ClassesArgs{User: q.asker()}) }

@@ -2,6 +2,7 @@ package system
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -71,6 +73,42 @@ func TestSSDLostInACrash(t *testing.T) {
 	c.sh(`for f in $M/old? $M/one/old?; do seq 20000 | cmp - $f; done; cat $M/one/log > /dev/null`)
 	if got, err := os.ReadFile(files[0].Name()); err != nil || !bytes.Equal(got, synced) {
 		t.Errorf("the file with two copies has %d bytes; error: %v", len(got), err)
+	}
+}
+
+// TestRepairAfterLostWrites: the mount has given up a write that nobody has synced. Reads work at once, and fsync reports it.
+func TestRepairAfterLostWrites(t *testing.T) {
+	c := newCluster(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
+	c.UseSSDs()
+	c.up()
+	path, page := filepath.Join(c.mnt, "log"), bytes.Repeat([]byte("new\n"), 1024)
+	f, err := os.Create(path)
+	c.must(err)
+	defer f.Close()
+	_, err = f.Write(page)
+	c.must(errors.Join(err, f.Sync()))
+	name := filepath.Base(c.status().Servers[0].Disks[0].Path)
+	c.stop(name)
+	_, err = f.Write(page)
+	c.must(err)
+	c.must(os.Rename(c.SSD(name), c.SSD("lost")))
+	c.must(os.Mkdir(c.SSD(name), 0o700))
+	c.kill(name)
+	c.must(c.AwaitStatus(nil, time.Minute, "the file is named", func(s *wire.Status) bool {
+		out, _ := c.try("missing")
+		return s.Safe == wire.LevelLost && strings.Contains(out, "/log")
+	}))
+	_ = f.Close() // as if its program were killed
+
+	c.varve("filerepair", path)
+	later, err := os.Open(path)
+	c.must(err)
+	defer later.Close()
+	if _, err := io.ReadAll(later); err != nil {
+		t.Errorf("the first read: %v", err)
+	}
+	if err := later.Sync(); !errors.Is(err, syscall.EIO) {
+		t.Errorf("fsync returns %v, want EIO", err)
 	}
 }
 
