@@ -30,6 +30,7 @@ const (
 const (
 	leastSSD   = 64 << 20 // bytes
 	largestLog = 1 << 30  // bytes
+	spareLogs  = 4        // for disks that are added while the server runs, and those that have failed
 )
 
 // ssd is the SSD that serves a server's hard disks as log and as second level of the read cache. It is opened before the
@@ -111,8 +112,9 @@ func (d *ssd) open(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	d.logSize = min(size/4, largestLog) &^ (1<<20 - 1)
-	d.logs = wal.New(d.disk, d.logSize/int64(max(len(cfg.Dirs), 1)))
+	disks := int64(max(len(cfg.Dirs), 1))
+	d.logSize = min(size/4, largestLog, (disks+spareLogs)*wal.MaxSize) &^ (1<<20 - 1)
+	d.logs = wal.New(d.disk, d.logSize/disks)
 	d.cacheSize = size - d.logSize
 	return d.openCache(cfg)
 }

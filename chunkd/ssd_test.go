@@ -122,6 +122,22 @@ func TestStartWithoutItsSSD(t *testing.T) {
 	}
 }
 
+// TestRoomForLogs: the cache gets what the logs cannot use.
+func TestRoomForLogs(t *testing.T) {
+	for disks, want := range map[int]int64{1: 160 << 20, 12: 512 << 20, 36: 1 << 30} {
+		cfg := &Config{SSDSize: 8 << 30, Dirs: make([]string, disks), ssdDisk: roomy{sim.New(sim.Config{})}, SSDIndex: 1 << 16, Log: testLog}
+		d := new(ssd)
+		if err := errors.Join(d.open(cfg), d.close(time.Hour)); err != nil || d.logSize != want {
+			t.Errorf("%d disks: %d bytes for logs, want %d; error: %v", disks, d.logSize, want, err)
+		}
+	}
+}
+
+// roomy is a disk that claims a terabyte.
+type roomy struct{ engine.Disk }
+
+func (roomy) Space() (total, free uint64, err error) { return 1 << 40, 1 << 40, nil }
+
 // spaceless is a disk that cannot tell its space.
 type spaceless struct{ engine.Disk }
 

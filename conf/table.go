@@ -78,7 +78,7 @@ type Chunkd struct {
 	IndexCache  Size     `toml:"index-cache" default:"0" check:"0,4KiB.." help:"memory for the extent maps and checksums of all disks, of which a TiB of large files has a GiB; the others are read when needed; 0: an eighth of the host's or the cgroup's memory"`
 	ReadCache   Size     `toml:"read-cache" default:"0" check:"0,16MiB.." help:"memory for data that was read from hard disks, and for read-ahead; it shrinks while memory is short; 0: a quarter of the host's or the cgroup's memory, or an eighth if that is below 2GiB"`
 	SSD         string   `toml:"ssd" default:"" help:"existing directory on an SSD, or a whole device, that serves all hard disks as a log for small synced writes and as a second read cache; empty: none"`
-	SSDSize     Size     `toml:"ssd-size" default:"0" check:"0,64MiB.." help:"bytes to use there, of which a quarter, 1GiB at most, is set aside for the logs; 0: four fifths of the room"`
+	SSDSize     Size     `toml:"ssd-size" default:"0" check:"0,64MiB.." help:"bytes to use there, of which the logs get 32MiB for each disk and four more, but at most a quarter and 1GiB; 0: four fifths of the room"`
 	SSDWrites   Size     `toml:"ssd-writes" default:"0" check:"0,64MiB.." help:"bytes that the read cache may write there in a day, which bounds the wear; 0: the size of the SSD's file system or device"`
 	SegmentSize Size     `toml:"segment-size" default:"0" check:"0,4MiB..64MiB" help:"size of the segments of new stores, from 4MiB to 64MiB and rounded down to MiB; a store needs room for 16 of them; 0: about 16MiB, less under a limit below 4GiB"`
 	Scrub       Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`

@@ -31,6 +31,8 @@ var lostLogMutations = []aimed{
 	{mutation{"opening-is-full", "a writer gets ENOSPC while disks with room come back", "master/internal/chunks/placer.go",
 		"p.servers.full(least) && !p.servers.roomComing()", "p.servers.full(least)"},
 		named(chunksPackage, "TestNoSpaceWhileRoomComesBack")},
+	{mutation{"logs-take-the-cache", "the logs of one disk get a quarter of the SSD", "chunkd/ssd.go",
+		", (disks+spareLogs)*wal.MaxSize)", ")"}, named("./chunkd", "TestRoomForLogs")},
 	{mutation{"lostlog-serves-at-once", "a disk without its log serves before the leader has checked it", "chunkd/lostlog.go",
 		".LogLost() || len(s.agents) == 0 {", ".LogLost() || true {"}, named("./chunkd", "TestStartWithoutItsLog")},
 }
