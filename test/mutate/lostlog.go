@@ -33,6 +33,10 @@ var lostLogMutations = []aimed{
 		named(chunksPackage, "TestNoSpaceWhileRoomComesBack")},
 	{mutation{"logs-take-the-cache", "the logs of one disk get a quarter of the SSD", "chunkd/ssd.go",
 		", (disks+spareLogs)*wal.MaxSize)", ")"}, named("./chunkd", "TestRoomForLogs")},
+	{mutation{"doubted-against-stale", "a doubted copy is trusted after a comparison with a stale one", "master/internal/chunks/audits.go",
+		"case !peer && ", "case len(others) == 0 && "}, named(chunksPackage, "TestStaleCopyIsNoPeer")},
+	{mutation{"doubted-for-ever", "a writer waits for ever to read the only copy", "master/internal/chunks/audits.go",
+		"len(set) == 0 || !peer {", "len(set) == 0 {"}, named(chunksPackage, "TestDoubtedCopyBesideAnOutdatedOne")},
 	{mutation{"lostlog-serves-at-once", "a disk without its log serves before the leader has checked it", "chunkd/lostlog.go",
 		".LogLost() || len(s.agents) == 0 {", ".LogLost() || true {"}, named("./chunkd", "TestStartWithoutItsLog")},
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -173,40 +174,48 @@ func (a *Audits) decide(id chunk.ID, d *doubt) {
 	if slices.ContainsFunc(asking, func(s chunk.Server) bool { return slices.Contains(set, s) }) {
 		others = slices.DeleteFunc(others, func(s chunk.Server) bool { return !slices.Contains(set, s) })
 	}
-	now := a.host.Now()
+	now, valid := a.host.Now(), a.replicas.Valid(id)
+	peer := slices.ContainsFunc(others, func(s chunk.Server) bool { return slices.Contains(valid, s) }) // else they may be stale
 	switch {
 	case !exists || c.Reserved:
 		d.trust()
 	case c.Part:
 		d.trust()
 		a.verifier.enqueue(id)
-	case len(others) == 0 && len(asking) < int(c.Goal) && a.servers.Missing() && now.Sub(a.begun) < peerWait:
+	case !peer && len(asking) < int(c.Goal) && a.servers.Missing() && now.Sub(a.begun) < peerWait:
 	case len(others) == 0 && (c.Lease != 0 || len(asking) == 1): // there is nothing to go by, and readers wait
 		d.trust()
 	case c.Lease == 0:
 		a.compare(&c, d, slices.Concat(asking, others))
 	case now.Sub(d.since) >= preemptEvery:
 		d.since = now
-		if a.host.RevokeWrite(c.Ino); len(set) == 0 {
+		if a.host.RevokeWrite(c.Ino); len(set) == 0 || !peer {
 			a.trustIfAlone(&c, d, asking, others)
 		}
 	}
 }
 
-// trustIfAlone is for the lease of an earlier leader, whose set is not known. It trusts the copies of the asking
-// chunkservers if only they were written under it.
+// trustIfAlone is for a lease whose set is not known, or whose other members may have lost their copies. It trusts the
+// copies of the asking chunkservers if only they were written under it, or nothing is left of the others.
 func (a *Audits) trustIfAlone(c *state.ChunkInfo, d *doubt, asking, others []chunk.Server) {
 	doubted, m := doubt{copies: slices.Clone(d.copies)}, &wire.PeekNote{Epoch: a.host.Epoch(), Chunk: c.ID}
 	broadcast(a.comparer.orders, slices.Concat(asking, others), noteLimit, m, func(answers notes) {
 		now, _ := a.host.State().Chunk(c.ID)
-		alone := now.Lease == c.Lease && now.Version == c.Version
+		written, last := true, true
 		for _, k := range answers {
-			alone = alone && k.Err == nil && (k.Reply.Version >= c.Version) == slices.Contains(asking, k.Server)
+			if asks := slices.Contains(asking, k.Server); asks || !emptied(k) {
+				written, last = written && k.Err == nil && (k.Reply.Version >= c.Version) == asks, last && asks
+			}
 		}
-		if alone {
+		if now.Lease == c.Lease && now.Version == c.Version && (written || last) {
 			doubted.trust()
 		}
 	})
+}
+
+// emptied reports whether a chunkserver has no copy, or an outdated one.
+func emptied(k reconcile.Answer[wire.NoteReply]) bool {
+	return k.Err == nil && k.Reply.Version == 0 || status.CodeOf(k.Err) == status.NoChunk
 }
 
 func (d *doubt) trust() {

@@ -406,3 +406,41 @@ func TestLostLogOfAnAbsentServer(t *testing.T) {
 		want[1].Min = 0
 	}
 }
+
+// TestStaleCopyIsNoPeer: a new leader waits for the current copy, though an old one is there to compare with.
+func TestStaleCopyIsNoPeer(t *testing.T) {
+	c := newCluster(t, 3).healing()
+	ino, _ := c.store()
+	loc := c.lease(Mount{}, ino)
+	c.write(loc)
+	c.finish(ino, loc)
+	behind, good := c.server(loc.Replicas[0].Server), c.server(loc.Replicas[1].Server)
+	c.server(c.other(loc)).copies[loc.Chunk] = &fakeCopy{version: 1}
+	behind.copies[loc.Chunk].doubted, good.copies[loc.Chunk].writes = true, 2
+	good.die()
+	c.leadAnew()
+	behind.audit(0)
+	behind.audit(0)
+	good.join()
+	behind.audit(0)
+	behind.audit(0)
+	c.wantValid(loc.Chunk, good.reg.Server)
+}
+
+// TestDoubtedCopyBesideAnOutdatedOne: the writer cannot end its lease while it waits to read the only copy.
+func TestDoubtedCopyBesideAnOutdatedOne(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	ino, _ := c.store()
+	loc, s, other := c.lease(Mount{}, ino), c.server(1), c.server(2)
+	c.write(loc)
+	other.die()
+	other.copies[loc.Chunk].version = 0
+	other.join()
+	s.restart(loc.Chunk, 1)
+	s.audit(0)
+	c.pass(preemptEvery)
+	s.audit(0)
+	if s.audit(0); s.copies[loc.Chunk].doubted || s.copies[loc.Chunk].version != loc.Version {
+		t.Errorf("the copy is %+v", s.copies[loc.Chunk])
+	}
+}
