@@ -42,6 +42,7 @@ type run struct {
 	blocks []*block
 	survey *survey    // not nil: the scheduler chooses a disk, and the moment
 	disk   *diskQueue // what it has chosen; nil: none
+	final  bool       // less than a chunk's worth of the file follows
 	latest int64      // monotonic time when it starts in any case; 0: no program waits for it. Guarded by scheduler.mu
 
 	spread bool         // the scheduler has given it to all disks of the survey, those of a stripe
@@ -99,7 +100,7 @@ func (rd *Read) readAhead(from, to int64) {
 		}
 		// What is shorter stays on the disk at which the stream is.
 		if u := rd.add(b, length); hdd && len(u.blocks) == runShort/blockSize {
-			u.survey = s.survey
+			u.survey, u.final = s.survey, int64(rd.f.Size())-o < chunk.Size
 		}
 	}
 }

@@ -155,8 +155,8 @@ func TestWindow(t *testing.T) {
 		transfer    time.Duration
 		read, ahead int64 // MiB
 	}{
-		{"the head of a file", true, true, 0, 4, 2},
-		{"a program that waits for hard disks", true, true, 0, 32, 192},
+		{"the head of a file", true, true, 0, 2, 2},
+		{"a program that waits for hard disks", true, true, 0, 16, 192},
 		{"a slow program", true, false, 0, 64, 16},
 		{"a slow network", true, true, 15 * time.Millisecond, 64, 32},
 		{"SSDs that keep up", false, false, 0, 64, 2},

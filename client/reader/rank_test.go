@@ -139,6 +139,25 @@ func TestMountsAgree(t *testing.T) {
 	}
 }
 
+// Two chunks share a disk, so half of their runs are its turn.
+func TestFreeDiskHelpsAtTheEndOfAFile(t *testing.T) {
+	for _, final := range []bool{false, true} {
+		s := scheduler{start: func(*run) {}, now: func() int64 { return 1 }}
+		busy, free := &diskQueue{blocks: runLong / blockSize}, new(diskQueue)
+		v := &survey{done: true, turns: []*diskQueue{busy, free}, disks: []*diskQueue{busy, free}}
+		at := func(off uint64) *run {
+			return &run{survey: v, final: final, blocks: slices.Repeat([]*block{{index: off / blockSize}}, refillAt+1)}
+		}
+		others, own := at(0), at(runLong)
+		if s.add([]*run{others, own}); own.disk != free || others.disk != nil {
+			t.Fatalf("final: %v; the free disk does not begin with its own run", final)
+		}
+		if s.done(free); (others.disk == free) != final {
+			t.Errorf("final: %v; the other run has gone to %v", final, others.disk)
+		}
+	}
+}
+
 func TestRandomReadsSpreadOverSSDs(t *testing.T) {
 	r, f, at := atDistances(t, 1, 1)
 	at[0].hdd.Store(false)

@@ -180,21 +180,36 @@ func (s *scheduler) dispatch() {
 			passed = cmp.Or(passed, u)
 			return false
 		}
-		if width := u.survey.width; width > 0 {
-			u.spread = true
-			for _, d := range u.survey.disks {
-				d.take(u, (len(u.blocks)+width-1)/width, now)
-			}
-		} else if u.disk = d; d != nil {
-			d.take(u, len(u.blocks), now)
-			d.end = runEnd{u.survey.chunk, u.blocks[len(u.blocks)-1].index + 1}
+		u.assign(d, now)
+		due = append(due, u)
+		return true
+	})
+	// A disk that is still free has no run of its own. At the end of a file none will come, so it helps the others.
+	s.waiting = slices.DeleteFunc(s.waiting, func(u *run) bool {
+		i := slices.IndexFunc(u.survey.turns, func(d *diskQueue) bool { return d.blocks <= refillAt && !d.avoided(now) })
+		if !u.final || i < 0 {
+			return false
 		}
+		u.assign(u.survey.turns[i], now)
 		due = append(due, u)
 		return true
 	})
 	s.mu.Unlock()
 	for _, u := range due {
 		s.start(u)
+	}
+}
+
+// assign counts a run as in flight at a disk, which may be nil, or at all disks of its stripe. scheduler.mu is held.
+func (u *run) assign(d *diskQueue, now int64) {
+	if width := u.survey.width; width > 0 {
+		u.spread = true
+		for _, d := range u.survey.disks {
+			d.take(u, (len(u.blocks)+width-1)/width, now)
+		}
+	} else if u.disk = d; d != nil {
+		d.take(u, len(u.blocks), now)
+		d.end = runEnd{u.survey.chunk, u.blocks[len(u.blocks)-1].index + 1}
 	}
 }
 

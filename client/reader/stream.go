@@ -15,10 +15,10 @@ const (
 
 	// headBytes is what the kernel asks for when a program reads only the first MiB of a file. The window does not grow
 	// before that.
-	headBytes = 4 * blockSize
+	headBytes = 2 * blockSize
 	// hddGain is by how many bytes the window grows on hard disks for each byte that the program had to wait for. On
 	// SSDs it is one.
-	hddGain = 12
+	hddGain = 40
 	// linkTime is how long the network may need for a window: where the network is the limit, more disks do not help, and
 	// other reads would wait behind the read-ahead.
 	linkTime = 500 * time.Millisecond
