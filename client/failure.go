@@ -110,6 +110,20 @@ func (n *node) renameFailure() error {
 	return ErrWritesLost
 }
 
+// firstNameFailure is renameFailure for a link that publishes a file of O_TMPFILE.
+func (n *node) firstNameFailure(ctx context.Context) error {
+	n.mu.Lock()
+	lost := n.failsRename()
+	n.mu.Unlock()
+	if !lost {
+		return nil
+	}
+	if file, err := n.c.GetAttr(ctx, n.ino); err != nil || file.Attr.Nlink > 0 {
+		return nil
+	}
+	return n.renameFailure()
+}
+
 // failsRename reports whether the file has a loss that neither a Sync nor a rename has returned. mu is held.
 func (n *node) failsRename() bool {
 	return n.loss.unreported() && !n.loss.toRename && n.attr.Kind != inode.Dir

@@ -60,6 +60,9 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	if err := c.syncPublished(ctx, n); err != nil {
 		return Node{}, err
 	}
+	if err := n.firstNameFailure(ctx); err != nil {
+		return Node{}, err
+	}
 	err = c.early.ask(ctx, a)
 	n.mu.Lock()
 	if errors.Is(err, status.Stale) || errors.Is(err, status.CrossDevice) && n.keptOpen() { // not reached through the trash

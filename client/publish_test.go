@@ -187,6 +187,23 @@ func TestReplacementIsDurableOnReturn(t *testing.T) {
 	}
 }
 
+func TestLostWritesFailTheFirstName(t *testing.T) {
+	a := startCluster(t, 1, true).lazy()
+	d := alone(t, a, "d")
+	named, unnamed := fresh(t, a, d, "named"), fresh(t, a, d, "")
+	named.Fail(status.IO)
+	unnamed.Fail(status.IO)
+	if _, err := a.Link(bg, named.Ino(), d, "second"); err != nil {
+		t.Errorf("a further name: %v", err)
+	}
+	if _, err := a.Link(bg, unnamed.Ino(), d, "first"); !errors.Is(err, ErrWritesLost) {
+		t.Errorf("the first name: %v", err)
+	}
+	if atMaster(t, a, d, "first").Found || unnamed.Sync(bg, false) == nil {
+		t.Error("the link has taken effect, or has used up the error of fsync")
+	}
+}
+
 func TestRebootReplaysNoNameWithoutBytes(t *testing.T) {
 	cl := startCluster(t, 1, true)
 	path := filepath.Join(t.TempDir(), "intents")
