@@ -39,8 +39,12 @@ func (c *Client) shareRange(ctx context.Context, in *File, offIn int64, out *Fil
 		return 0
 	}
 	at, end := offOut/chunk.Size, (offIn+size+chunk.Size-1)/chunk.Size
+	var user wire.Asker // root: the open files show the caller's rights
+	if _, mapped := c.Rule().Map(0, 0); mapped {
+		user = wire.Asker{Uid: to.Attr.Uid, Gid: to.Attr.Gid, Groups: []uint32{from.Attr.Gid}}
+	}
 	args, err := json.Marshal(wire.ShareArgs{
-		From: uint64(in.n.ino), To: uint64(out.n.ino), First: offIn / chunk.Size, End: &end, At: &at,
+		Asker: user, From: uint64(in.n.ino), To: uint64(out.n.ino), First: offIn / chunk.Size, End: &end, At: &at,
 		Bytes: uint64(size), // the source may be resized before the master acts
 	})
 	if err != nil {
