@@ -55,6 +55,18 @@ func (x *xattrCache) get(a *inode.Attr, name string) (value []byte, known bool) 
 // complete reports whether all names are known.
 func (x *xattrCache) complete(a *inode.Attr) bool { return x.listed || a.Flags&inode.HasXattr == 0 }
 
+// probed reports whether a program has just asked for the first absent attribute, so that the list of names may save
+// requests.
+func (x *xattrCache) probed() bool {
+	absent := 0
+	for _, value := range x.values {
+		if value == nil {
+			absent++
+		}
+	}
+	return absent == 1 && !x.listed
+}
+
 // has reports whether a name is among the known ones.
 func (x *xattrCache) has(a *inode.Attr, name string) bool {
 	return a.Flags&inode.HasXattr != 0 && slices.Contains(strings.Split(string(x.names), "\x00"), name)

@@ -20,8 +20,14 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 	n.mu.Lock()
 	c.prefetch.readXattr(n, xattrQuery{name: name})
 	value, known := n.xattr(name)
-	edits := n.xattrs.edits
+	edits, probed := n.xattrs.edits, !known && n.xattrs.probed()
 	n.mu.Unlock()
+	if probed {
+		_, _ = n.askXattrNames(ctx, edits) // askXattr reports a failure
+		n.mu.Lock()
+		value, known = n.xattr(name)
+		n.mu.Unlock()
+	}
 	if known {
 		if value == nil {
 			return nil, status.NoAttr

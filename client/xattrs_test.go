@@ -27,3 +27,21 @@ func TestAcknowledgedXattrsAreStored(t *testing.T) {
 		_ = f.Close()
 	}
 }
+
+func TestAbsentXattrsCostOneList(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	maker, c := cl.connect(nil), cl.connect(nil)
+	f := create(t, maker, "f")
+	succeed(t, maker.SetXattr(bg, f.Ino(), "user.there", []byte("value"), 0, false), f.Close(), maker.Close(bg))
+	attr(t, c, f.Ino())
+	requests := requestsOf(c, func() {
+		for i := range 10 {
+			if _, err := c.GetXattr(bg, f.Ino(), fmt.Sprint("user.", i)); !errors.Is(err, status.NoAttr) {
+				t.Errorf("attribute %d: %v", i, err)
+			}
+		}
+	})
+	if value, err := c.GetXattr(bg, f.Ino(), "user.there"); requests > 2 || string(value) != "value" {
+		t.Errorf("after %d requests: %q, %v", requests, value, err)
+	}
+}
