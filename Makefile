@@ -198,10 +198,14 @@ test-import: needs build
 # Serves mounts by S3 and SMB as the manual says, and uses them with real clients; as root. RUN selects tests. The
 # clients look for a cloud's services, so they get no network.
 .PHONY: test-gateways
-test-gateways: build
+test-gateways: build bin/versitygw
 	@packaging/needs.sh fusermount3 ip curl openssl getfattr /usr/bin/aws rclone restic
 	VARVE_GATEWAYS=1 AWS_EC2_METADATA_DISABLED=true VARVE_PROGRAM=$(abspath $(BIN)) unshare --net sh -c \
 	  'ip link set lo up && $(GOTEST) -count=1 -parallel 1 -timeout 30m -v -run "$(RUN)" ./test/gateways'
+
+# The S3 gateway, in the version that the manual names.
+bin/versitygw: docs/operating/s3.md
+	GOBIN=$(abspath bin) $(GO) install -trimpath $$(grep -o 'github.com/\S*@v\S*' $<) && touch $@
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".
@@ -372,6 +376,13 @@ bench-mirror: build
 bench-import: build
 	@packaging/needs.sh fusermount3 ip rsync time
 	DIR=$(DIR) perf/import.sh $(BIN)
+
+# The same S3 gateway on Varve and on MooseFS; as root. ARGS=--help lists the options.
+.PHONY: bench-s3
+bench-s3: build bin/versitygw
+	@packaging/needs.sh fusermount3 ip mfsmaster mfschunkserver mfsmount mfscli
+	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/ ./perf/s3
+	bin/s3 --varve $(BIN) $(ARGS)
 
 # The picture of the status page in README.md; as root.
 .PHONY: screenshot

@@ -19,6 +19,9 @@ import (
 
 // Each test has a process, a mount namespace and a PID namespace of its own. They run in turn, and share the ports.
 func TestMain(m *testing.M) {
+	if os.Args[0] == withoutFtruncate {
+		panic(execWithoutFtruncate(os.Args[1:]))
+	}
 	if os.Getenv("VARVE_GATEWAYS") == "" {
 		return
 	}
