@@ -24,7 +24,7 @@ func TestMountsThatAreRefused(t *testing.T) {
 	const params = "moosefs_master_version: 3.0.117\nmaster_maproot: 0:0\nmaster_sesflags: "
 	for want, files := range map[string]map[string]string{
 		"without mapall": {".params": params + "80\n"}, "of LizardFS": {".lizardfs_tweaks": ""}, "of SaunaFS": {".saunafs_tweaks": ""},
-		"not on a mount": {}, "<nil>": {".params": params + "65\n"},
+		"too old": {".masterinfo": "", ".params": "mfsmaster: m\n"}, "not on a mount": {}, "<nil>": {".params": params + "65\n"},
 	} {
 		err := (&Mount{root: string(directory(t, files))}).readParams("")
 		if !strings.Contains(fmt.Sprint(err), want) {

@@ -88,6 +88,8 @@ func (m *Mount) readParams(below string) error {
 		return errors.New("it is on a mount of LizardFS; " + otherVersions)
 	case err != nil && m.has(".saunafs_tweaks"):
 		return errors.New("it is on a mount of SaunaFS; " + otherVersions)
+	case err != nil && m.has(".masterinfo"):
+		return errors.New("its mfsmount is too old to show the rules of its export; " + otherVersions)
 	case err != nil:
 		return errors.New("it is not on a mount of MooseFS; mount that with mfsmount, and use no bind mount")
 	case flags&sessionMapAll != 0 || !strings.HasPrefix(params["master_maproot"], "0:"):
