@@ -32,6 +32,9 @@ var ErrUnreadable = errors.New("MooseFS cannot read some files")
 // ErrNotBegun is for a directory that is no mirror, and has no pass of this state.
 var ErrNotBegun = errors.New("no import into it is under way")
 
+// ErrEnding is for a Finish that has failed after its last pass, so that the directory may be writable already.
+var ErrEnding = errors.New("ending the import")
+
 // Ending are the options of Finish.
 type Ending struct {
 	Quiet          time.Duration // for how long the source must not change
@@ -49,10 +52,13 @@ func (im *Import) Finish(ctx context.Context, t *receive.Target, o Ending) error
 		return err
 	}
 	im.do("making the directory writable")
-	if err := t.Promote(ctx, 0); err != nil {
-		return err
+	if err = t.Promote(ctx, 0); err == nil {
+		err = im.Complete(ctx)
 	}
-	return im.Complete(ctx)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrEnding, err)
+	}
+	return nil
 }
 
 // lastPass lists every directory, so it does not rely on the changelog for names and attributes. For bytes it does,

@@ -589,6 +589,29 @@ func TestFinishRefuses(t *testing.T) {
 	m.wantSame(true)
 }
 
+// Each step behind the promotion connects to the master anew.
+func TestFinishThatFailsAfterThePromotion(t *testing.T) {
+	for steps := range 3 {
+		m := newLoneMove(t)
+		err := m.with(func(im *Import, target *receive.Target) error {
+			im.Site.Tool = func(context.Context) (*admin.Client, error) {
+				if steps--; steps < 0 {
+					return nil, io.ErrClosedPipe
+				}
+				return m.cluster.Admin()
+			}
+			err := im.Finish(bg, target, Ending{})
+			steps = 3
+			ok(t, im.Complete(bg))
+			return err
+		})
+		if !errors.Is(err, ErrEnding) || !errors.Is(err, io.ErrClosedPipe) {
+			t.Error(err)
+		}
+		m.wantSnaps("")
+	}
+}
+
 func TestPromotionIsNoFinish(t *testing.T) {
 	m := newSmallMove(t)
 	ok(t, m.run(bg))

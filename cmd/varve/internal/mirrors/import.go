@@ -264,7 +264,7 @@ func (im *importing) failedPass(t *receive.Target, cause error) error {
 	if cause == nil {
 		return nil
 	}
-	full := status.CodeOf(cause) == status.NoSpace
+	full, ending := status.CodeOf(cause) == status.NoSpace, errors.Is(cause, transfer.ErrEnding)
 	if cause = im.explain(cause); full {
 		cause = fmt.Errorf("%w\na strict class that cannot be met also causes this; see 'varve class list'", cause)
 	}
@@ -272,8 +272,10 @@ func (im *importing) failedPass(t *receive.Target, cause error) error {
 	defer cancel()
 	m, err := t.Mirror(ctx)
 	switch {
+	case err != nil && ending:
+		return fmt.Errorf("%w\nthe directory may be writable, but lacks its quotas until the same command has succeeded", cause)
 	case errors.Is(err, status.Perm):
-		return errors.New("another command has called the import off, or taken it over; see 'varve mirror status'")
+		return errors.New("another command has called the import off or taken it over, or the session has ended; see 'varve mirror status'")
 	case err != nil:
 	case m.Receipt != nil:
 		im.found = m
