@@ -132,23 +132,48 @@ func TestS3Interrupted(t *testing.T) {
 	}
 }
 
-// TestS3LostWrites has the worker crash after the last write of a PUT, so that only link and close can report the loss.
-func TestS3LostWrites(t *testing.T) {
-	s, g := startS3(t)
+// holdBack runs a request for bucket/key until the gateway has written the object, and waits for the lock to publish it.
+func (s *s3Site) holdBack(g *s3Gateway, request func() error) (finish func() error) {
+	s.t.Helper()
 	s.must(g.Put(bucket+"/key", nil, nil))
 	s.sh("rm $M/s3/buckets/backups/key")
 	locks, _ := filepath.Glob(s.mnt + "/s3/buckets/.vgwlocks/*/*")
 	lock, err := os.Open(locks[0])
 	s.must(err)
 	s.must(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
-	result, worker := make(chan error), s.Processes(g.dir)[0]
-	go func() { result <- g.Put(bucket+"/key", nil, []byte("text")) }()
+	result := make(chan error, 1)
+	go func() { result <- request() }()
 	s.must(g.Await("the gateway has written", func() bool { return g.writing() > 0 }))
-	s.must(errors.Join(syscall.Kill(worker, syscall.SIGKILL), process.AwaitEnd(worker), lock.Close()))
-	if err := <-result; err == nil { // the bytes had reached the disks
+	return func() error {
+		s.must(lock.Close())
+		return <-result
+	}
+}
+
+// TestS3LostWrites has the worker crash after the last write of a PUT, so that only link and close can report the loss.
+func TestS3LostWrites(t *testing.T) {
+	s, g := startS3(t)
+	worker := s.Processes(g.dir)[0]
+	finish := s.holdBack(g, func() error { return g.Put(bucket+"/key", nil, []byte("text")) })
+	s.must(errors.Join(syscall.Kill(worker, syscall.SIGKILL), process.AwaitEnd(worker)))
+	if finish() == nil { // the bytes had reached the disks
 		s.wantObject(g, bucket+"/key", "text")
 		return
 	}
-	_, _, err = g.Get(bucket + "/key")
+	_, _, err := g.Get(bucket + "/key")
 	s.wantRefusal("NoSuchKey", err)
+}
+
+func TestS3CompletesAfterACrash(t *testing.T) {
+	s, g := startS3(t)
+	upload, err := g.Begin(bucket+"/key", 1)
+	s.must(err)
+	s.must(g.PutPart(upload, 0, []byte("text")))
+	finish := s.holdBack(g, func() error { return g.Complete(upload) })
+	if g.Kill(); finish() == nil {
+		t.Fatal("a dead gateway has answered")
+	}
+	g = s.gateway("b")
+	s.must(g.Complete(upload))
+	s.wantObject(g, bucket+"/key", "text")
 }

@@ -61,28 +61,39 @@ func (s *s3Site) localize(text string) string {
 
 func (s *s3Site) recipe(word string) string { return s.localize(recipe(s.t, "operating/s3.md", word)) }
 
-// unit has the words of a key of the service, for a mount on dir.
-func (s *s3Site) unit(key, dir string) []string {
+// unit has the values of a key of the service, for a mount on dir.
+func (s *s3Site) unit(key, dir string) (values []string) {
 	s.t.Helper()
 	text, err := os.ReadFile(filepath.Join(testbed.Source, "packaging/systemd/varve-s3.service"))
 	s.must(err)
-	value := regexp.MustCompile(`(?m)^` + key + `=(.*)`).FindSubmatch(text)[1]
-	return strings.Fields(strings.ReplaceAll(s.localize(string(value)), "/mnt/s3", dir))
+	for _, m := range regexp.MustCompile(`(?m)^`+key+`=-?(.*)`).FindAllStringSubmatch(s.localize(string(text)), -1) {
+		values = append(values, strings.NewReplacer("/mnt/s3", dir, "$$", "$", "%%", "%").Replace(m[1]))
+	}
+	return values
 }
 
 // command is a line of the service as systemd would run it.
-func (s *s3Site) command(key, dir string) *exec.Cmd {
+func (s *s3Site) command(line, dir string) *exec.Cmd {
 	s.t.Helper()
-	words := s.unit(key, dir)
-	cmd := exec.Command(words[0], words[1:]...)
+	cmd := exec.Command("/bin/sh", "-c", "exec "+line)
 	if slices.Contains(s.unit("SystemCallFilter", dir), "~ftruncate:EPERM") {
-		cmd.Path, cmd.Args = "/proc/self/exe", append([]string{withoutFtruncate}, words...)
+		cmd.Path, cmd.Args = "/proc/self/exe", append([]string{withoutFtruncate}, cmd.Args...)
 	}
 	id, err := strconv.Atoi(regexp.MustCompile(`--uid (\d+) .* ` + s.unit("User", dir)[0]).FindStringSubmatch(s.recipe("useradd"))[1])
 	s.must(err)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(id), Gid: uint32(id)}}
-	cmd.Dir, cmd.Env = "/", append(s.unit("Environment", dir), strings.Fields(s.recipe("VGW_PORT"))...)
+	cmd.Dir, cmd.Env = "/", strings.Fields(s.unit("Environment", dir)[0]+" "+s.recipe("VGW_PORT"))
 	return cmd
+}
+
+// prepare runs what the service does before it starts the gateway.
+func (s *s3Site) prepare(dir string) error {
+	for _, line := range s.unit("ExecStartPre", dir) {
+		if out, err := s.command(line, dir).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", line, err, out)
+		}
+	}
+	return nil
 }
 
 // withoutFtruncate is the name under which the test binary calls execWithoutFtruncate.
@@ -111,8 +122,8 @@ func execWithoutFtruncate(args []string) error {
 func (s *s3Site) gateway(name string) *s3Gateway {
 	s.t.Helper()
 	g := &s3Gateway{dir: s.mount(name, "-o", strings.Fields(s.recipe("credential="))[3])}
-	s.must(s.command("ExecStartPre", g.dir).Run())
-	port, cmd := 7070+s.gateways, s.command("ExecStart", g.dir)
+	s.must(s.prepare(g.dir))
+	port, cmd := 7070+s.gateways, s.command(s.unit("ExecStart", g.dir)[0], g.dir)
 	s.gateways++
 	cmd.Env = append(cmd.Env, fmt.Sprint("VGW_PORT=127.0.0.1:", port))
 	g.Process = s.background(name+"-gateway", cmd)

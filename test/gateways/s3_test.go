@@ -192,7 +192,7 @@ func TestS3Confinement(t *testing.T) {
 	s.wantRefusal("SignatureDoesNotMatch", stranger.Put(bucket+"/file", nil, nil))
 
 	for i, options := range []string{"dirsync", "nosymfollow"} {
-		if s.command("ExecStartPre", s.mount(fmt.Sprint("unsafe", i), "-o", options)).Run() == nil {
+		if s.prepare(s.mount(fmt.Sprint("unsafe", i), "-o", options)) == nil {
 			t.Errorf("the service starts on a mount that has only %s", options)
 		}
 	}
