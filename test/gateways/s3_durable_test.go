@@ -21,16 +21,23 @@ import (
 // that. While a bucket has no .sgwtmp, it uses a named file: write, fsetxattr, close, rename.
 
 // cutPowerAfter ends all processes as soon as a request is answered, and returns the gateway after the next start. No
-// mount finds its state again.
-func (s *s3Site) cutPowerAfter(g *s3Gateway, request func() error) *s3Gateway {
+// mount finds its state again. The servers of a role stand still for the request's first seconds, so that they do not
+// catch up with an answer that came too early.
+func (s *s3Site) cutPowerAfter(g *s3Gateway, role string, request func() error) *s3Gateway {
 	s.t.Helper()
-	pids := append(s.Processes(g.dir), s.Processes("")...)
-	s.must(request())
-	for _, pid := range pids {
-		_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended
+	signal := func(pids []int, sig syscall.Signal) {
+		for _, pid := range pids {
+			_ = syscall.Kill(pid, sig) // it may have ended
+		}
 	}
+	all, servers := append(s.Processes(g.dir), s.Processes("")...), s.Processes(role)
+	signal(servers, syscall.SIGSTOP)
+	thaw := time.AfterFunc(2*time.Second, func() { signal(servers, syscall.SIGCONT) })
+	err := request()
+	thaw.Stop()
+	signal(all, syscall.SIGSTOP)
 	_ = g.Signal(syscall.SIGKILL)
-	s.must(s.Kill(""))
+	s.must(errors.Join(s.Kill(""), err))
 	g.Kill()
 	s.up()
 	return s.gateway(fmt.Sprint("boot", s.gateways))
@@ -80,7 +87,7 @@ func TestS3PowerCut(t *testing.T) {
 		{"/dir/new", "replaced"},
 	} {
 		header := http.Header{"X-Amz-Meta-Key": {c.key}, "Content-Type": {"text/x-test"}, "X-Amz-Tagging": {"a=b"}}
-		g = s.cutPowerAfter(g, func() error { return g.Put(bucket+c.key, header, []byte(c.text)) })
+		g = s.cutPowerAfter(g, "chunkd", func() error { return g.Put(bucket+c.key, header, []byte(c.text)) })
 		s.wantObject(g, bucket+c.key, c.text)
 		h, _, _ := g.Get(bucket + c.key)
 		got := fmt.Sprintln(h.Get("ETag"), h.Get("X-Amz-Meta-Key"), h.Get("Content-Type"), h.Get("X-Amz-Tagging-Count"))
@@ -92,22 +99,27 @@ func TestS3PowerCut(t *testing.T) {
 	part := strings.Repeat("p", 5<<20)
 	upload, err := g.Begin(bucket+"/parts", 2)
 	s.must(err)
-	g = s.cutPowerAfter(g, func() error { return g.PutPart(upload, 0, []byte(part)) })
+	g = s.cutPowerAfter(g, "chunkd", func() error { return g.PutPart(upload, 0, []byte(part)) })
 	s.must(g.PutPart(upload, 1, []byte("end")))
 	finish := s.beginPut(g, bucket+"/dir/new")
-	g = s.cutPowerAfter(g, func() error { return g.Complete(upload) })
+	g = s.cutPowerAfter(g, "chunkd", func() error { return g.Complete(upload) })
 	s.wantObject(g, bucket+"/parts", part+"end")
 	if finish(nil) == nil {
 		t.Error("a dead gateway has answered")
 	}
 	s.wantObject(g, bucket+"/dir/new", "replaced")
+}
 
-	s.must(errors.Join(g.Put(bucket+"/dir/kept", nil, nil), g.Put(bucket+"/dir/removed", nil, nil)))
-	g = s.cutPowerAfter(g, func() error {
-		_, err := g.Do(http.MethodDelete, bucket+"/dir/removed", nil, nil, io.Discard)
+// TestS3PowerCutAfterDelete needs dirsync: after its first changes the mount has the bucket to itself.
+func TestS3PowerCutAfterDelete(t *testing.T) {
+	s, g := startS3(t)
+	remove := func(key string) error {
+		_, err := g.Do(http.MethodDelete, bucket+key, nil, nil, io.Discard)
 		return err
-	})
-	_, _, err = g.Get(bucket + "/dir/removed")
+	}
+	s.must(errors.Join(g.Put(bucket+"/a", nil, nil), g.Put(bucket+"/b", nil, nil), remove("/b")))
+	g = s.cutPowerAfter(g, "master", func() error { return remove("/a") })
+	_, _, err := g.Get(bucket + "/a")
 	s.wantRefusal("NoSuchKey", err)
 }
 
