@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"syscall"
+	"time"
 
 	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/session"
@@ -23,6 +24,7 @@ type Dir struct {
 	parent inode.Ino
 	ahead  *prefetch.Page // not nil: it reads for no program
 	quiet  bool           // reading does not move the access time
+	bare   bool           // ReadNames is in work
 
 	// What the master sent last and was not yet read: entries behind cookie at.
 	loaded bool
@@ -30,7 +32,8 @@ type Dir struct {
 	at     uint64
 	end    bool // nothing follows page
 
-	hints []wire.DirEntry // a buffer of fromCache
+	hints []wire.DirEntry  // a buffer of fromCache
+	run   []dircache.Entry // and one of readCached
 }
 
 // OpenDir opens a directory.
@@ -142,15 +145,30 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 	}
 }
 
+// ReadNames is Read for a caller that caches nothing. The entries have no TTLs, which saves most of the work.
+func (d *Dir) ReadNames(ctx context.Context, cookie uint64, each func(DirEntry) bool) error {
+	d.bare = true
+	defer func() { d.bare = false }()
+	return d.Read(ctx, cookie, each)
+}
+
+// lend returns the TTL of an entry.
+func (d *Dir) lend(name string, ino inode.Ino) time.Duration {
+	if d.bare {
+		return 0
+	}
+	d.n.mu.Lock()
+	defer d.n.mu.Unlock()
+	return d.n.lend(name, ino)
+}
+
 // entry is the node of an entry as it is now.
 func (d *Dir) entry(e *wire.DirEntry) Node {
 	out, ok := d.cachedAttr(e.Attr.Ino)
 	if !ok {
 		out.Attr = e.Attr
 	}
-	d.n.mu.Lock()
-	defer d.n.mu.Unlock()
-	out.EntryTTL = d.n.lend(e.Name, e.Attr.Ino)
+	out.EntryTTL = d.lend(e.Name, e.Attr.Ino)
 	return out
 }
 
@@ -169,6 +187,9 @@ func (d *Dir) cachedAttr(ino inode.Ino) (Node, bool) {
 	if d.ahead == nil {
 		n.firstUse()
 	}
+	if d.bare {
+		return Node{Attr: n.attr}, true
+	}
 	return Node{Attr: n.attr, AttrTTL: d.c.ttl()}, true
 }
 
@@ -178,12 +199,12 @@ func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry)
 	if d.parent == 0 {
 		return false, nil
 	}
+	d.n.mu.Lock()
+	listable := d.n.listable()
+	d.n.mu.Unlock()
 	d.hints = d.hints[:0]
 	step, err := d.readCached(ctx, *cookie, func(e dircache.Entry, out Node) bool {
-		d.n.mu.Lock()
-		out.EntryTTL = d.n.lend(e.Name, e.Ino)
-		listable := d.n.listable()
-		d.n.mu.Unlock()
+		out.EntryTTL = d.lend(e.Name, e.Ino)
 		if !each(DirEntry{Name: e.Name, Cookie: e.Cookie, Node: out}) {
 			return false
 		}
@@ -202,34 +223,37 @@ func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry)
 // a name or its attributes are not known.
 func (d *Dir) readCached(ctx context.Context, cookie uint64, each func(dircache.Entry, Node) bool) (dircache.Step, error) {
 	for {
-		e, step, err := d.n.nextEntry(ctx, cookie)
+		step, err := d.nextRun(ctx, cookie)
 		if step != dircache.Show {
 			return step, err
 		}
-		out, ok := d.cachedAttr(e.Ino)
-		if !ok {
-			if again, err := d.c.revalidate(ctx, e.Ino); !again {
-				return dircache.Ask, err
+		for _, e := range d.run {
+			out, ok := d.cachedAttr(e.Ino)
+			if !ok {
+				if again, err := d.c.revalidate(ctx, e.Ino); !again {
+					return dircache.Ask, err
+				}
+				break
 			}
-			continue
+			if !each(e, out) {
+				return step, nil
+			}
+			cookie = e.Cookie
 		}
-		if !each(e, out) {
-			return step, nil
-		}
-		cookie = e.Cookie
 	}
 }
 
-// nextEntry is dircache.Dir.Next that waits for async operations.
-func (n *node) nextEntry(ctx context.Context, cookie uint64) (e dircache.Entry, step dircache.Step, err error) {
+// nextRun fills run by dircache.Dir.Run, and waits for async operations.
+func (d *Dir) nextRun(ctx context.Context, cookie uint64) (step dircache.Step, err error) {
+	n := d.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if e, step = n.names().Next(cookie); step == dircache.Await {
+	if d.run, step = n.names().Run(d.run[:0], cookie); step == dircache.Await {
 		if err = n.awaitLogged(ctx); err == nil {
-			e, step = n.names().Next(cookie)
+			d.run, step = n.names().Run(d.run[:0], cookie)
 		}
 	}
-	return e, step, err
+	return step, err
 }
 
 // fetch asks the master for the entries behind cookie.

@@ -314,6 +314,30 @@ func TestMasterIsAway(t *testing.T) {
 	wantChanges(t, cl.connect(nil), d, names)
 }
 
+// Samba tests for locks before each write.
+func TestLockTestOfNewFileNeedsNoMaster(t *testing.T) {
+	cl := startLongLeased(t, 1)
+	a := cl.connect(nil)
+	d := alone(t, a, "d")
+	cl.StopMaster()
+	f, err := createIn(a, d, "new")
+	noError(t, err)
+	defer f.Close()
+	ctx, cancel := contextFor(time.Minute)
+	defer cancel()
+	test := wire.Lock{Ino: f.n.ino, Owner: 1, Type: wire.LockWrite, End: 9, Test: true}
+	if got, err := f.Lock(ctx, test); err != nil || got.Type != wire.LockFree {
+		t.Errorf("without a master: %+v, %v", got, err)
+	}
+	cl.StartMaster()
+	noError(t, a.settle(bg, f.n))
+	_, err = cl.connect(nil).Lock(bg, wire.Lock{Ino: f.n.ino, Type: wire.LockWrite, End: 9})
+	noError(t, err)
+	if got, err := f.Lock(ctx, test); err != nil || got.Type != wire.LockWrite {
+		t.Errorf("after another mount has locked: %+v, %v", got, err)
+	}
+}
+
 // TestKilledMount: the next process at the mount point finishes what a killed
 // one has answered, whether the master had it or not.
 func TestKilledMount(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -44,9 +45,20 @@ func (c *Client) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) 
 	return c.lock(ctx, l, nil)
 }
 
+// neverLocked reports whether nobody can have locked the file, as its creation is still on its way to the master.
+func (n *node) neverLocked() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.making && n.can(inode.W)
+}
+
 // lock is Lock with the fence of a File, or nil.
 func (c *Client) lock(ctx context.Context, l wire.Lock, lost func() error) (wire.LockReply, error) {
 	if n := c.table.find(l.Ino); n != nil {
+		if l.Test && n.neverLocked() {
+			n.unpin()
+			return wire.LockReply{Type: wire.LockFree}, nil
+		}
 		if l.Type == wire.LockFree {
 			n.endHold() // the next holder of the lock will want the file
 		}

@@ -148,6 +148,32 @@ func TestListingIsKeptOverChangesAndSeeks(t *testing.T) {
 	}
 }
 
+// Each lent name takes room in a log, and a program may list a large directory many times in a second.
+func TestReadNamesLendsNothing(t *testing.T) {
+	cl := startLongLeased(t, 1)
+	dir, files := makeMany(t, cl, "d", 300)
+	c := cl.connect(nil)
+	d, err := c.OpenDir(bg, dir)
+	noError(t, err)
+	defer d.Close()
+	for _, from := range []string{"the master", "the cache"} {
+		var got []inode.Ino
+		noError(t, d.ReadNames(bg, 0, func(e DirEntry) bool {
+			got = append(got, e.Node.Attr.Ino)
+			return e.Node.Attr.Kind == inode.File && e.Node.EntryTTL == 0 && e.Node.AttrTTL == 0
+		}))
+		if slices.Reverse(got); !slices.Equal(got, files) || d.n.dir.kernel.until != 0 {
+			t.Errorf("from %s: %d of %d files, lent until %d", from, len(got), len(files), d.n.dir.kernel.until)
+		}
+	}
+	noError(t, d.Read(bg, 0, func(e DirEntry) bool {
+		if e.Node.EntryTTL == 0 || e.Node.AttrTTL == 0 {
+			t.Errorf("Read gives no TTLs: %+v", e)
+		}
+		return false
+	}))
+}
+
 func TestRewindBeforeTheFirstRead(t *testing.T) {
 	connect, dirs, _ := makeTree(t)
 	c := connect()

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"context"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -58,7 +59,7 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 
 // ReadDir lists names.
 func (f *fileSystem) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
-	return f.readDir(cancel, in, func(e *client.DirEntry, off uint64) bool {
+	return f.readDir(cancel, in, (*client.Dir).ReadNames, func(e *client.DirEntry, off uint64) bool {
 		return out.AddDirEntry(dirent(e, off))
 	})
 }
@@ -72,7 +73,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 	// Entries are written while the listing goes on, before EndLook can tell
 	// whether they may be cached; their TTLs are taken back then.
 	var outs []*gofuse.EntryOut
-	code := f.readDir(cancel, in, func(e *client.DirEntry, off uint64) bool {
+	code := f.readDir(cancel, in, (*client.Dir).Read, func(e *client.DirEntry, off uint64) bool {
 		eo := out.AddDirLookupEntry(dirent(e, off))
 		if eo == nil {
 			return false
@@ -103,8 +104,13 @@ func dirent(e *client.DirEntry, off uint64) gofuse.DirEntry {
 	}
 }
 
+// dirReader is a way to read a directory.
+type dirReader func(d *client.Dir, ctx context.Context, cookie uint64, each func(client.DirEntry) bool) error
+
 // readDir calls add for each entry behind in.Offset until it returns false.
-func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func(e *client.DirEntry, off uint64) bool) (code gofuse.Status) {
+func (f *fileSystem) readDir(
+	cancel <-chan struct{}, in *gofuse.ReadIn, read dirReader, add func(e *client.DirEntry, off uint64) bool,
+) (code gofuse.Status) {
 	defer f.meters.observe(opReadDir, time.Now(), &code)
 	ctx := f.context(cancel, &in.InHeader)
 	h := f.open.dir(in.Fh)
@@ -122,8 +128,10 @@ func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 	if in.Offset < behindDotDot && !add(f.dot(h, in.NodeId, ".."), behindDotDot) {
 		return gofuse.OK
 	}
-	err := h.dir.Read(ctx, max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
-		return add(&e, firstEntry+e.Cookie)
+	var entry client.DirEntry // it escapes, so all share one
+	err := read(h.dir, ctx, max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
+		entry = e
+		return add(&entry, firstEntry+e.Cookie)
 	})
 	return abi.StatusOfInode(err)
 }

@@ -70,6 +70,9 @@ func checkSeeks(t *testing.T, d *Dir, truth map[string]Entry, last uint64) {
 		if got, step := d.Next(cookie); got != want[0] || step > End {
 			t.Fatalf("after cookie %d: %+v, step %d; want %+v", cookie, got, step, want[0])
 		}
+		if run, step := d.Run(nil, cookie); !slices.Equal(run, want[:len(run)]) || (step == Show) != (len(want) > 1) {
+			t.Fatalf("after cookie %d: the run %+v, step %d", cookie, run, step)
+		}
 	}
 	for _, b := range d.listing.blocks {
 		if len(b) > blockSize {
@@ -147,5 +150,22 @@ func TestChangesWithAnUncertainResult(t *testing.T) {
 		if ino, known := d.Lookup("x"); known {
 			t.Errorf("%s, and the name is cached as %d", what, ino)
 		}
+	}
+}
+
+func TestRunEndsBeforeAQueuedName(t *testing.T) {
+	held, page := &caps.State{}, &wire.ReadDirReply{DirRights: inode.D, End: true}
+	held.Own(inode.D)
+	for i := uint64(4); i > 0; i-- {
+		page.Entries = append(page.Entries, wire.DirEntry{Name: fmt.Sprint(i), Cookie: i, Attr: inode.Attr{Ino: inode.Ino(i)}})
+	}
+	d := New(roomyHost{}, held)
+	d.Install(0, Page(&wire.ReadDir{}, page))
+	d.Queue("2", 0)
+	if run, _ := d.Run(nil, 4); !slices.Equal(run, []Entry{{"3", 3, 3}}) {
+		t.Errorf("the run is %v", run)
+	}
+	if run, step := d.Run(nil, 3); len(run) > 0 || step != Await {
+		t.Errorf("at the name: %v, step %d", run, step)
 	}
 }

@@ -37,6 +37,22 @@ func (d *Dir) Next(cookie uint64) (Entry, Step) {
 	return Entry{}, Ask
 }
 
+// Run is Next for several entries: it appends those that Next shows in a row, up to the end of a block. The step is Show
+// if there are any.
+func (d *Dir) Run(run []Entry, cookie uint64) ([]Entry, Step) {
+	if _, step := d.Next(cookie); step != Show {
+		return run, step
+	}
+	b, i := d.listing.seek(position(cookie) - 1)
+	for _, e := range d.listing.blocks[b][i:] {
+		if d.Queued(e.Name) {
+			break
+		}
+		run = append(run, e)
+	}
+	return run, Show
+}
+
 // BeginsWith reports whether the first page of an earlier listing has entries, and is known to be current.
 func (d *Dir) BeginsWith(page []wire.DirEntry) bool {
 	cookie := uint64(0)
