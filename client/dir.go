@@ -14,7 +14,10 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-const dirPage = 1024 // entries of one ReadDir
+const (
+	dirPage      = 1024        // entries of one ReadDir
+	repeatWithin = time.Second // of a listing, in which ReadNames looks at no inodes and gives the prefetcher no hints
+)
 
 // Dir is an open directory. Read may be called from one goroutine at a time.
 type Dir struct {
@@ -25,6 +28,7 @@ type Dir struct {
 	ahead  *prefetch.Page // not nil: it reads for no program
 	quiet  bool           // reading does not move the access time
 	bare   bool           // ReadNames is in work
+	repeat bool           // the listing has begun within repeatWithin of another
 
 	// What the master sent last and was not yet read: entries behind cookie at.
 	loaded bool
@@ -116,6 +120,9 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 	if !d.quiet {
 		n.wasRead()
 	}
+	if cookie == 0 {
+		d.repeat = n.dir.passed != 0 && d.c.now() < n.dir.passed+int64(repeatWithin)
+	}
 	if cookie == 0 && !n.names().BeginsWith(d.page) { // this may follow a rewinddir
 		d.loaded = false
 	}
@@ -145,7 +152,8 @@ func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool)
 	}
 }
 
-// ReadNames is Read for a caller that caches nothing. The entries have no TTLs, which saves most of the work.
+// ReadNames is Read for a caller that caches nothing. The entries have no TTLs, and their attributes may have only
+// what never changes: Ino, Kind, and in a snapshot Gen.
 func (d *Dir) ReadNames(ctx context.Context, cookie uint64, each func(DirEntry) bool) error {
 	d.bare = true
 	defer func() { d.bare = false }()
@@ -200,7 +208,7 @@ func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry)
 		return false, nil
 	}
 	d.n.mu.Lock()
-	listable := d.n.listable()
+	hinted := d.n.listable() && !d.skims()
 	d.n.mu.Unlock()
 	d.hints = d.hints[:0]
 	step, err := d.readCached(ctx, *cookie, func(e dircache.Entry, out Node) bool {
@@ -208,7 +216,7 @@ func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry)
 		if !each(DirEntry{Name: e.Name, Cookie: e.Cookie, Node: out}) {
 			return false
 		}
-		if *cookie = e.Cookie; listable {
+		if *cookie = e.Cookie; hinted {
 			d.hints = append(d.hints, wire.DirEntry{Name: e.Name, Attr: out.Attr})
 		}
 		return true
@@ -216,7 +224,30 @@ func (d *Dir) fromCache(ctx context.Context, cookie *uint64, each func(DirEntry)
 	if len(d.hints) > 0 {
 		d.c.prefetch.listed(d.n.ino, d.hints, step == dircache.End)
 	}
+	if step == dircache.End && !d.repeat {
+		d.n.mu.Lock()
+		d.n.dir.passed = d.c.now()
+		d.n.mu.Unlock()
+	}
 	return step != dircache.Ask, err
+}
+
+// skims reports whether the listing does without attributes. Samba reads a whole directory for each new name, and to
+// look at the inodes would take most of its time.
+func (d *Dir) skims() bool { return d.bare && d.repeat }
+
+// nodeOf is cachedAttr for an entry of the cached listing.
+func (d *Dir) nodeOf(e dircache.Entry) (Node, bool) {
+	if d.skims() && e.Kind != 0 {
+		return Node{Attr: inode.Attr{Ino: e.Ino, Kind: e.Kind}}, true
+	}
+	out, ok := d.cachedAttr(e.Ino)
+	if ok && d.skims() && e.Ino.Snap() == 0 { // the number that stat shows in a snapshot needs Gen
+		d.n.mu.Lock()
+		d.n.names().NoteKind(e, out.Attr.Kind)
+		d.n.mu.Unlock()
+	}
+	return out, ok
 }
 
 // readCached calls each with the cached entries after cookie. It returns Show if each has refused one, End, or Ask where
@@ -228,7 +259,7 @@ func (d *Dir) readCached(ctx context.Context, cookie uint64, each func(dircache.
 			return step, err
 		}
 		for _, e := range d.run {
-			out, ok := d.cachedAttr(e.Ino)
+			out, ok := d.nodeOf(e)
 			if !ok {
 				if again, err := d.c.revalidate(ctx, e.Ino); !again {
 					return dircache.Ask, err

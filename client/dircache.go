@@ -16,6 +16,7 @@ type dirState struct {
 	refused  bool      // W was asked for in vain, and has not come since
 	lost     int64     // monotonic: when D was last revoked; 0: never
 	lastLink string    // the name that the last early Link has made; it may mean something else by now
+	passed   int64     // monotonic: when a listing last ended that had the attributes of its entries; 0: never
 	ahead    uint64    // the cookie after the last page that the prefetcher has listed
 
 	quota  inode.Ino // the nearest directory with a quota, from this one upwards; 0: none

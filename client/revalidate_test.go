@@ -174,6 +174,41 @@ func TestReadNamesLendsNothing(t *testing.T) {
 	}))
 }
 
+func TestRepeatedListingNeedsNoAttributes(t *testing.T) {
+	cl := startLongLeased(t, 1)
+	c := cl.connect(nil)
+	dir := mkdir(t, c, c.Root(), "d")
+	var want []inode.Attr
+	for _, kind := range []inode.Kind{inode.File, inode.Dir, inode.FIFO} {
+		n, err := c.Make(bg, wire.Make{Parent: dir, Name: kind.String(), What: kind, Mode: 0o644})
+		noError(t, err)
+		want = slices.Insert(want, 0, inode.Attr{Ino: n.Attr.Ino, Kind: kind})
+	}
+	d, err := c.OpenDir(bg, dir)
+	noError(t, err)
+	defer d.Close()
+	listAfter := func(age time.Duration) (attrs []inode.Attr) {
+		d.n.mu.Lock()
+		d.n.dir.passed = c.now() - int64(age)
+		d.n.mu.Unlock()
+		noError(t, d.ReadNames(bg, 0, func(e DirEntry) bool { attrs = append(attrs, e.Node.Attr); return true }))
+		return attrs
+	}
+	const recently = -time.Hour // however slow the machine is
+	listAfter(repeatWithin)
+	listAfter(recently)
+	if got := listAfter(recently); !slices.Equal(got, want) {
+		t.Errorf("a repeated listing has %+v", got)
+	}
+	if got := listAfter(repeatWithin); got[2].Mode != 0o644 {
+		t.Errorf("a later one has %+v", got[2])
+	}
+	noError(t, cl.connect(nil).Remove(bg, dir, inode.File.String(), false))
+	if got := listAfter(recently); len(got) != 2 {
+		t.Errorf("after another mount's removal: %+v", got)
+	}
+}
+
 func TestRewindBeforeTheFirstRead(t *testing.T) {
 	connect, dirs, _ := makeTree(t)
 	c := connect()

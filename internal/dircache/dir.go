@@ -22,8 +22,9 @@ type Host interface {
 // Entry is a name and its meaning.
 type Entry struct {
 	Name   string
-	Ino    inode.Ino // 0: the name does not exist
-	Cookie uint64    // its place in the listing; 0: not known
+	Ino    inode.Ino  // 0: the name does not exist
+	Cookie uint64     // its place in the listing; 0: not known
+	Kind   inode.Kind // in a listing, after NoteKind; else 0
 }
 
 // binding is an Entry without the name.

@@ -30,7 +30,7 @@ func TestLongListingFollowsChanges(t *testing.T) {
 		held.Own(inode.D)
 		d, page := New(roomyHost{}, held), &wire.ReadDirReply{DirRights: inode.D, End: true}
 		for i := uint64(names); i > 0; i-- {
-			e := Entry{fmt.Sprint(i), inode.Ino(i), i}
+			e := Entry{Name: fmt.Sprint(i), Ino: inode.Ino(i), Cookie: i}
 			truth[e.Name] = e
 			page.Entries = append(page.Entries, wire.DirEntry{Name: e.Name, Cookie: i, Attr: inode.Attr{Ino: e.Ino}})
 		}
@@ -44,10 +44,10 @@ func TestLongListingFollowsChanges(t *testing.T) {
 		for next := uint64(names + 1); next < 20*names; next++ {
 			name, other := fmt.Sprint(1+rng.IntN(names)), fmt.Sprint(1+rng.IntN(names))
 			if old, exists := truth[name]; !exists {
-				change(Entry{name, inode.Ino(next), next})
+				change(Entry{Name: name, Ino: inode.Ino(next), Cookie: next})
 			} else {
 				if rng.IntN(3) == 0 { // a rename keeps the cookie
-					change(Entry{other, old.Ino, old.Cookie})
+					change(Entry{Name: other, Ino: old.Ino, Cookie: old.Cookie})
 				}
 				change(Entry{Name: name})
 			}
@@ -162,7 +162,9 @@ func TestRunEndsBeforeAQueuedName(t *testing.T) {
 	d := New(roomyHost{}, held)
 	d.Install(0, Page(&wire.ReadDir{}, page))
 	d.Queue("2", 0)
-	if run, _ := d.Run(nil, 4); !slices.Equal(run, []Entry{{"3", 3, 3}}) {
+	d.NoteKind(Entry{Name: "3", Ino: 3, Cookie: 3}, inode.FIFO)
+	d.NoteKind(Entry{Name: "3", Ino: 9, Cookie: 3}, inode.Dir) // the name has had another inode
+	if run, _ := d.Run(nil, 4); !slices.Equal(run, []Entry{{"3", 3, 3, inode.FIFO}}) {
 		t.Errorf("the run is %v", run)
 	}
 	if run, step := d.Run(nil, 3); len(run) > 0 || step != Await {

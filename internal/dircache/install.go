@@ -135,7 +135,7 @@ func (d *Dir) restore(kept layer) bool {
 	d.layer = kept
 	for name, b := range learned {
 		if _, ok := d.names[name]; !ok {
-			d.set(Entry{name, b.ino, b.cookie})
+			d.set(Entry{Name: name, Ino: b.ino, Cookie: b.cookie})
 		}
 	}
 	return true
@@ -164,7 +164,7 @@ func (d *Dir) learn(e Entry) {
 func (d *Dir) learnAll(entries []wire.DirEntry) {
 	for i := range entries {
 		e := &entries[i]
-		d.learn(Entry{e.Name, e.Attr.Ino, e.Cookie})
+		d.learn(Entry{Name: e.Name, Ino: e.Attr.Ino, Cookie: e.Cookie})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -53,12 +54,21 @@ func (d *Dir) Run(run []Entry, cookie uint64) ([]Entry, Step) {
 	return run, Show
 }
 
+// NoteKind stores the kind of an entry's inode, which never changes, if the listing still has the entry.
+func (d *Dir) NoteKind(e Entry, kind inode.Kind) {
+	if l := d.listing; l != nil {
+		if b, i := l.seek(e.Cookie); b < len(l.blocks) && l.blocks[b][i] == e {
+			l.blocks[b][i].Kind = kind
+		}
+	}
+}
+
 // BeginsWith reports whether the first page of an earlier listing has entries, and is known to be current.
 func (d *Dir) BeginsWith(page []wire.DirEntry) bool {
 	cookie := uint64(0)
 	for i := range page {
 		e, _ := d.Next(cookie)
-		if cookie = page[i].Cookie; e != (Entry{page[i].Name, page[i].Attr.Ino, cookie}) {
+		if cookie = page[i].Cookie; e.Name != page[i].Name || e.Ino != page[i].Attr.Ino || e.Cookie != cookie {
 			return false
 		}
 	}
