@@ -199,7 +199,7 @@ test-import: needs build
 # clients look for a cloud's services, so they get no network.
 .PHONY: test-gateways
 test-gateways: build bin/versitygw
-	@packaging/needs.sh fusermount3 ip curl openssl getfattr /usr/bin/aws rclone restic
+	@SYSTEMD_OFFLINE=1 packaging/needs.sh fusermount3 ip curl openssl getfattr setfacl /usr/bin/aws rclone restic smbd smbclient
 	VARVE_GATEWAYS=1 AWS_EC2_METADATA_DISABLED=true VARVE_PROGRAM=$(abspath $(BIN)) unshare --net sh -c \
 	  'ip link set lo up && $(GOTEST) -count=1 -parallel 1 -timeout 30m -v -run "$(RUN)" ./test/gateways'
 
@@ -294,8 +294,7 @@ stripes: needs
 	$(FULL) VARVE_STRIPES=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestErasureCoding' ./test/system
 
 # Takes snapshots of PostgreSQL under pgbench and of two writing mounts while leaders are killed, and checks each one;
-# VARVE_ROUNDS says how many. Then it tries the manual's recipes for backups and Samba. These packages must be
-# installed: postgresql, restic, samba, samba-vfs-modules and smbclient.
+# VARVE_ROUNDS says how many. Then it tries the manual's recipes for backups. PostgreSQL and restic must be installed.
 .PHONY: snap-readers
 snap-readers: needs
 	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/system

@@ -10,9 +10,10 @@ missing=()
 [ $# -gt 0 ] || set -- "${!of[@]}"
 # Only benchmarks and longer targets ask for these.
 of+=([mkfs.xfs]=xfsprogs [mfsmaster]=moosefs-master [mfschunkserver]=moosefs-chunkserver [mfsmount]=moosefs-client [mfscli]=moosefs-cli
-  [/usr/bin/python3]=python3 [/usr/bin/aws]=awscli [rclone]=rclone [restic]=restic)
+  [/usr/bin/python3]=python3 [/usr/bin/aws]=awscli [rclone]=rclone [restic]=restic [smbclient]=smbclient
+  [smbd]="samba samba-vfs-modules")
 for tool; do
-  type -P "$tool" >/dev/null || missing+=("${of[$tool]}")
+  type -P "$tool" >/dev/null || missing+=(${of[$tool]})
 done
 [ ${#missing[@]} -eq 0 ] && exit 0
 if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then

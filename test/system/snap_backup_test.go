@@ -72,29 +72,6 @@ func TestSnapsWithRestic(t *testing.T) {
 	c.sh(`cd ` + c.backup + `; restic -r restic restore latest -t out; diff -r out $M/projects; [ out/linked -ef out/film/same ]`)
 }
 
-func TestSnapsWithSamba(t *testing.T) {
-	if !snapReaders {
-		t.Skip("make snap-readers runs it")
-	}
-	c := newBackupCase(t, "smbd", "smbclient", "ip")
-	c.varve("snap", "create", c.mnt+"/projects")
-	c.sh(`cd $M/projects/film; echo newer > cut; rm suid`)
-	conf := "[global]\nmap to guest = bad user\nguest ok = yes\nguest account = root\nload printers = no\n"
-	for dir := range strings.SplitSeq("private dir,lock dir,state directory,cache directory,pid directory,ncalrpc dir", ",") {
-		conf += dir + " = " + c.backup + "\n"
-	}
-	c.must(os.WriteFile(c.backup+"/smb.conf", []byte(conf+c.recipe("shadow_copy2")), 0o644))
-	c.background("smbd", "unshare", "-n", "sh", "-ec",
-		`cd $0; ip link set lo up; echo $$ > pid; exec smbd -F --no-process-group --debug-stdout -l $0 -s $0/smb.conf`, c.backup)
-	c.sh(`cd ` + c.backup + `
-		smb() { nsenter -n -t $(cat pid) smbclient -s smb.conf -N //127.0.0.1/projects -c "$1"; }
-		for i in $(seq 300); do [ -s pid ] && smb ls > /dev/null && break; sleep .2; done
-		smb 'allinfo film/cut' | tee info; version=$(grep ^@GMT info)
-		smb "get $version/film/cut old; get film/cut new; get $version/film/suid removed; ls $version/film/*" | grep ' suid '
-		[ "$(cat old new)" = $'old\nnewer' ]; cmp removed $M/projects/linked
-		fails smb "put new $version/film/cut"`)
-}
-
 func TestSnapsWithReleasedMounts(t *testing.T) {
 	c := start(t)
 	for _, release := range testbed.ReleasesSince("0.1.0") {
