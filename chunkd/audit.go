@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -47,7 +48,9 @@ func (s *Server) audit(d *disk) {
 				pause = auditRetry
 			}
 		case time.Since(finalized) >= replica.FinalizeBeats*beat:
-			if done, err = a.Finalize(h); done {
+			d.finalizing.Lock()
+			done, err = a.Finalize(h)
+			if d.finalizing.Unlock(); done {
 				finalized = time.Now()
 				d.store.Push()
 			}
@@ -67,15 +70,27 @@ func (s *Server) finalizeAll() {
 }
 
 // showDoubts lets a new leader know of the doubted copies before it counts on them.
-func (s *Server) showDoubts() {
+func (s *Server) showDoubts(ctx context.Context, c *link.Conn) error {
 	disks := slices.DeleteFunc(slices.Clone(s.shelf.alive()), func(d *disk) bool {
 		return len(segment.Ledger{Store: d.store}.Doubted()) == 0
 	})
-	concurrently(len(disks), len(disks), func(i int) { disks[i].awaitAudit() })
+	errs := make([]error, len(disks))
+	concurrently(len(disks), len(disks), func(i int) { errs[i] = s.showDoubtsOf(ctx, c, disks[i]) })
+	return errors.Join(errs...)
 }
 
-// awaitAudit has the next step of a disk's audit done now. Before the disk is listed, that keeps the leader from counting
-// copies which it is about to find outdated.
+// showDoubtsOf returns when the leader knows the doubted copies of a disk. It does not rely on the audit for that, which
+// may be waiting for the disk or for an earlier leader.
+func (s *Server) showDoubtsOf(ctx context.Context, c *link.Conn, d *disk) error {
+	if d.awaitAudit(); !d.finalizing.TryRLock() {
+		return nil // no doubt is left
+	}
+	defer d.finalizing.RUnlock()
+	h := &auditHost{orderHost{ctx: ctx, conn: c}}
+	return replica.ShowDoubts(d.id, segment.Ledger{Store: d.store}, h.Ask)
+}
+
+// awaitAudit has the next step of a disk's audit done now, and waits for it at most auditWait.
 func (d *disk) awaitAudit() {
 	done, late := make(chan struct{}), time.After(auditWait)
 	select {

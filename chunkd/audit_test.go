@@ -99,3 +99,47 @@ func TestStopFinalizes(t *testing.T) {
 		return false
 	})
 }
+
+// TestDoubtsAreShownBesideASlowAudit: the audit waits for a leader that hangs. The next one hears of the doubts before the
+// answer to its takeover, and before the list of a new registration.
+func TestDoubtsAreShownBesideASlowAudit(t *testing.T) {
+	old, next, dir := newMaster(t), newMasterAt(t, "127.0.0.1:0", "cluster-1", 0), t.TempDir()
+	s := start(t, old, dir)
+	use(t, s).write(wire.Write{Chunk: 1, Create: true, Sync: true}, data(1000, 1))
+	must(t, s.Close())
+
+	var hangs, shown, shownFirst atomic.Bool
+	defer hangs.Store(false)
+	old.judgeBy(func(*wire.Audit) *wire.AuditReply {
+		for hangs.Store(!shown.Load()); hangs.Load(); {
+			time.Sleep(time.Millisecond)
+		}
+		return &wire.AuditReply{}
+	})
+	cfg := testConfig(t, old, dir)
+	cfg.Masters = append(cfg.Masters, next.addr())
+	s = startWith(t, cfg)
+	id := s.ID()
+	next.judgeBy(func(a *wire.Audit) *wire.AuditReply {
+		if len(a.Doubted) == 1 {
+			_, listed := next.copies[id][1]
+			shown.Store(true)
+			shownFirst.CompareAndSwap(false, !listed)
+		}
+		return &wire.AuditReply{}
+	})
+	listed := func() bool { _, ok := next.reported(s, 1); return ok }
+	eventually(t, "the audit hangs, and the standby has the list", func() bool { return hangs.Load() && listed() })
+	if must(t, next.order(s, &wire.Lead{Epoch: 8}, nil)); !shown.Load() {
+		t.Error("the takeover has ended without the doubts")
+	}
+
+	next.mu.Lock()
+	next.epoch, next.copies[id] = 8, map[chunk.ID]wire.Copy{}
+	c := next.conns[id]
+	next.mu.Unlock()
+	c.Close()
+	if eventually(t, "the copy is listed again", listed); !shownFirst.Load() {
+		t.Error("the list has come without the doubts")
+	}
+}

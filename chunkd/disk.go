@@ -44,6 +44,7 @@ type disk struct {
 	unreadable unreadable
 	origins    atomic.Int64       // about so many of its chunks are origins
 	audits     chan chan struct{} // see awaitAudit
+	finalizing sync.RWMutex       // keeps Auditor.Finalize and replica.ShowDoubts apart
 
 	// Of a stand-in: see discardSuspects.
 	held   atomic.Pointer[disk]

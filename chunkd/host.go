@@ -67,7 +67,9 @@ func (h *orderHost) Changed(change replica.Change, ids ...chunk.ID) {
 // Report serves wire.Lead, which only a leader sends.
 func (h *orderHost) Report() error {
 	if h.s.leader.Swap(h.conn) != h.conn { // it has the list from its time as a standby
-		h.s.showDoubts()
+		if err := h.s.showDoubts(h.ctx, h.conn); err != nil {
+			return err
+		}
 	}
 	return h.agent.pass(h.ctx, h.conn)
 }

@@ -53,7 +53,9 @@ func (a *agent) pass(ctx context.Context, c *link.Conn) error {
 	}
 	for _, d := range n.arrived {
 		if a.s.leader.Load() == c {
-			d.awaitAudit()
+			if err := a.s.showDoubtsOf(ctx, c, d); err != nil {
+				return err
+			}
 		}
 		if err := a.list(ctx, c, d); err != nil {
 			return err

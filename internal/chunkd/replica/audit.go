@@ -96,6 +96,20 @@ func (a *Auditor) Check(h AuditHost) (settled bool, err error) {
 	return settled && err == nil, err
 }
 
+// ShowDoubts only tells the leader which replicas of a disk are doubted, so that it deletes no other copy of them. It
+// needs no I/O of the disk, and leaves the verdicts to Check. It may run beside Check, but not beside Finalize: a stamp
+// that arrives after its successor looks set back.
+func ShowDoubts(disk uint64, l Ledger, ask func(m, reply wire.Message) error) error {
+	stamp := l.Stamp()
+	for ids := range slices.Chunk(slices.DeleteFunc(l.Doubted(), IsNote), auditBatch) {
+		err := ask(&wire.Audit{Disk: disk, Stamp: stamp, Doubted: ids}, &wire.AuditReply{})
+		if err != nil && status.CodeOf(err) != status.Unsupported {
+			return err
+		}
+	}
+	return nil
+}
+
 func isReadOnly(d Disk) bool {
 	r, ok := d.(ReadOnlyDisk)
 	return ok && r.ReadOnly()

@@ -2,7 +2,6 @@ package chunks
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	doubtLife = 10 * time.Second // of what is known of a doubted chunk, once no chunkserver asks for it
+	doubtLife = 10 * time.Second // of a verdict, once no chunkserver asks for it
 	peerWait  = 5 * time.Second  // for the other copies of a doubted one, when a leader has just begun
 	maxStamps = 4096             // in one entry
 )
@@ -370,6 +369,29 @@ func (a *Audits) tick() {
 	a.resume()
 	if now := a.host.Now(); now.Sub(a.swept) >= doubtLife {
 		a.swept = now
-		maps.DeleteFunc(a.doubts, func(_ chunk.ID, d *doubt) bool { return now.Sub(d.asked) >= doubtLife })
+		a.sweep(now)
+	}
+}
+
+// sweep deals with the doubts for which nobody has asked of late. A slow disk may be the reason, so a copy is still
+// judged, and the verdict that it is outdated is kept until its chunkserver has listed it.
+func (a *Audits) sweep(now time.Time) {
+	var kept []chunk.ID
+	for id, d := range a.doubts {
+		if now.Sub(d.asked) < doubtLife {
+			continue
+		}
+		d.copies = slices.DeleteFunc(d.copies, func(k *doubtedCopy) bool {
+			return k.server.conn != k.conn || k.verdict == current || k.verdict == outdated && k.server.reported
+		})
+		if len(d.copies) == 0 {
+			delete(a.doubts, id)
+		} else {
+			kept = append(kept, id)
+		}
+	}
+	slices.Sort(kept)
+	for _, id := range kept {
+		a.retry(id)
 	}
 }

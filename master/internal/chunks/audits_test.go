@@ -444,3 +444,31 @@ func TestDoubtedCopyBesideAnOutdatedOne(t *testing.T) {
 		t.Errorf("the copy is %+v", s.copies[loc.Chunk])
 	}
 }
+
+// TestDoubtsOfASlowDisk: it asks once, and takes long to list its copies. The only good copy stays.
+func TestDoubtsOfASlowDisk(t *testing.T) {
+	for _, leased := range []bool{false, true} {
+		c := newCluster(t, 2).healing()
+		ino, loc := c.store()
+		slow, good := c.server(1), c.server(2)
+		if leased { // the verdict has to wait
+			loc = c.lease(Mount{}, ino)
+			c.write(loc)
+		}
+		slow.die()
+		slow.copies[loc.Chunk].doubted, slow.copies[loc.Chunk].writes = true, 0
+		_, err := slow.register()
+		c.must(err)
+		slow.audit(0)
+		c.pass(3 * doubtLife)
+		c.must(slow.report())
+		if leased {
+			c.finish(ino, loc)
+		}
+		c.host.Run()
+		c.wantValid(loc.Chunk, good.reg.Server)
+		if c.pass(2 * doubtLife); len(c.Audits.doubts) > 0 {
+			t.Errorf("leased: %v; the doubt is never forgotten", leased)
+		}
+	}
+}

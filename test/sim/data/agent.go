@@ -77,7 +77,9 @@ func (a *agent) session() {
 			return
 		}
 	}
-	s.showDoubts(c)
+	if s.showDoubts(c) != nil {
+		return
+	}
 	a.listen, a.changes, a.damaged = true, replica.Changes{}, s.brokenChunks()
 	report := wire.Report{Last: true}
 	s.store.Chunks(func(id chunk.ID, info segment.Info) bool {

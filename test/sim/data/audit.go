@@ -30,11 +30,15 @@ func (s *server) audit() {
 	}
 }
 
-// showDoubts waits, as package chunkd does, until a leader has heard of the doubted copies.
-func (s *server) showDoubts(c *link.Conn) {
+// showDoubts returns, as in package chunkd, when a leader has heard of the doubted copies.
+func (s *server) showDoubts(c *link.Conn) error {
 	for end := s.w.Now + beat; s.leader == c && s.audited != c && len(s.ledger().Doubted()) > 0 && s.w.Now < end; {
 		s.w.Sleep(seed.Ms)
 	}
+	if s.leader != c {
+		return nil
+	}
+	return replica.ShowDoubts(orderDisk{s}.ID(), s.ledger(), auditHost{orderHost{server: s, conn: c}}.Ask)
 }
 
 // auditHost is the server as a replica.AuditHost.

@@ -93,7 +93,9 @@ func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) {
 
 func (h orderHost) Report() error {
 	h.leader = h.conn
-	h.showDoubts(h.conn)
+	if err := h.showDoubts(h.conn); err != nil {
+		return err
+	}
 	return h.agent.pass(h.conn)
 }
 
