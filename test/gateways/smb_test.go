@@ -78,7 +78,7 @@ func (b samba) linux(name string) *os.File {
 	b.t.Helper()
 	f, err := os.OpenFile(filepath.Join(b.mnt, "projects", name), os.O_RDWR, 0)
 	b.must(err)
-	b.t.Cleanup(func() { f.Close() })
+	b.t.Cleanup(func() { _ = f.Close() })
 	return f
 }
 

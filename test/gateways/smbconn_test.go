@@ -71,7 +71,7 @@ func (s *site) dialSMB(port int, share string) *smbConn {
 	s.t.Helper()
 	conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 	s.must(err)
-	s.t.Cleanup(func() { conn.Close() })
+	s.t.Cleanup(func() { _ = conn.Close() })
 	c := &smbConn{s: s, conn: conn}
 
 	const capLeasing, dialect = 2, 0x210
