@@ -29,6 +29,8 @@ var lostLogMutations = []aimed{
 		"!d.finalizing.TryRLock() {", "true {"}, named("./chunkd", "TestDoubtsAreShownBesideASlowAudit")},
 	{mutation{"doubts-forgotten", "a leader forgets the doubts of a slow disk", "master/internal/chunks/audits.go",
 		"if len(d.copies) == 0 {", "if true {"}, named(chunksPackage, "TestDoubtsOfASlowDisk")},
+	{mutation{"doubted-is-recovered", "a dead writer's chunk is taken from a doubted copy alone", "master/internal/chunks/recovery.go",
+		"&& r.awaitsPeers(lost.ID) {", "&& false {"}, named(chunksPackage, "TestRecoveryAwaitsThePeersOfADoubtedCopy")},
 	{mutation{"lostlog-absent-is-member", "a chunkserver that was down at the grant makes a chunk missing",
 		"master/internal/chunks/audits.go", "return s.absence == nil || ", "return true || "},
 		named(chunksPackage, "TestLostLogOfAnAbsentServer")},

@@ -338,12 +338,16 @@ func (a *Audits) mayBeMember(s *server, id chunk.ID) bool {
 // await makes the request for a lease wait while its chunk is compared, and reports whether it waits. A leader that has
 // just begun also waits for the other copies of a doubted one: the lease would make them stale before any comparison.
 func (a *Audits) await(w Waiter, id chunk.ID) bool {
-	until := a.begun.Add(peerWait)
-	if !a.undecided(id) || !a.servers.Missing() || !a.host.Now().Before(until) {
+	if !a.awaitsPeers(id) {
 		return a.comparer.await(w, id)
 	}
-	a.host.Waits().UntilDeadline(wait.For(wait.ServerBack), int64(until.Sub(a.cfg.Start)), w.Retry)
+	a.host.Waits().UntilDeadline(wait.For(wait.ServerBack), int64(a.begun.Add(peerWait).Sub(a.cfg.Start)), w.Retry)
 	return true
+}
+
+// awaitsPeers reports whether a chunk has a doubted copy, and the others may still be on their way to a new leader.
+func (a *Audits) awaitsPeers(id chunk.ID) bool {
+	return a.undecided(id) && a.servers.Missing() && a.host.Now().Sub(a.begun) < peerWait
 }
 
 // undecided reports whether a chunk has copies that wait for a verdict.

@@ -472,3 +472,34 @@ func TestDoubtsOfASlowDisk(t *testing.T) {
 		}
 	}
 }
+
+// TestRecoveryAwaitsThePeersOfADoubtedCopy: the writer is dead, and the copy that lacks writes is first at the new leader.
+// That does not wait for ever.
+func TestRecoveryAwaitsThePeersOfADoubtedCopy(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		c := newCluster(t, 2).healing()
+		ino, _ := c.store()
+		loc, behind, good := c.lease(Mount{}, ino), c.server(1), c.server(2)
+		c.write(loc)
+		behind.copies[loc.Chunk].doubted, good.copies[loc.Chunk].writes = true, 5
+		good.die()
+		c.leadAnew()
+		behind.audit(0)
+		c.host.closed = true
+		c.Recovery.Start(loc.Chunk)
+		if c.pass(time.Second); c.Recovery.Len() == 0 {
+			t.Fatal("the recovery has not waited")
+		}
+		best := behind
+		if returns {
+			best = good
+			good.join()
+		} else {
+			c.pass(2 * peerWait)
+		}
+		c.host.Run()
+		if k, _ := c.host.State().Chunk(loc.Chunk); k.Lease != 0 || best.copies[loc.Chunk].version != k.Version {
+			t.Errorf("returns: %v; the chunk is %+v, and the best copy %+v", returns, k, best.copies[loc.Chunk])
+		}
+	}
+}

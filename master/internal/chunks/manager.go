@@ -82,7 +82,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		reservations: reservations, recoder: recoder, byChunk: map[chunk.ID]*stream{},
 	}
 	audits := newAudits(newComparer(t, orders, replicas), newVerifier(recoder))
-	replicas.doubted = audits.undecided
+	replicas.doubted, recovery.awaitsPeers = audits.undecided, audits.awaitsPeers
 	revocations := &Revocations{term: t, servers: servers, orders: orders, tokens: tokens}
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,

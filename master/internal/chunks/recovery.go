@@ -24,7 +24,8 @@ type Recovery struct {
 	disks    *Disks
 	versions *versions
 
-	table *reconcile.Table
+	table       *reconcile.Table
+	awaitsPeers func(chunk.ID) bool // see Audits.awaitsPeers
 
 	old oldLeases
 }
@@ -167,7 +168,12 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 		lost.End()
 		return
 	}
-	switch step := next(f); step.Action {
+	step := next(f)
+	if asks := step.Action == reconcile.ReadNotes || step.Action == reconcile.Compare; asks && f.Missing && r.awaitsPeers(lost.ID) {
+		lost.PutOff(r.nanos()) // a doubted copy may lack the last note and the last writes
+		return
+	}
+	switch step.Action {
 	case reconcile.Settle:
 		r.host.Log(&state.Commit{}, func(state.Result, error) { r.step(lost, lost.Settled) })
 	case reconcile.HearNews:
