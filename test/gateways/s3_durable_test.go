@@ -39,8 +39,9 @@ func (s *s3Site) cutPowerAfter(g *s3Gateway, role string, request func() error) 
 	_ = g.Signal(syscall.SIGKILL)
 	s.must(errors.Join(s.Kill(""), err))
 	g.Kill()
+	dir := s.mountByFstab(fmt.Sprint("boot", s.gateways)) // the gateway's host is up first
 	s.up()
-	return s.gateway(fmt.Sprint("boot", s.gateways))
+	return s.serve(dir)
 }
 
 // beginPut sends the first half of an object, and waits until the gateway writes it. The result comes after the rest, or

@@ -118,15 +118,27 @@ func execWithoutFtruncate(args []string) error {
 	return unix.Exec(args[0], args, os.Environ())
 }
 
-// gateway mounts by the page's line of fstab, and starts the service on a port of its own.
+// gateway boots a host.
 func (s *s3Site) gateway(name string) *s3Gateway {
 	s.t.Helper()
-	g := &s3Gateway{dir: s.mount(name, "-o", strings.Fields(s.recipe("credential="))[3])}
+	return s.serve(s.mountByFstab(name))
+}
+
+// mountByFstab mounts with the options of the page's line.
+func (s *s3Site) mountByFstab(name string) (dir string) {
+	s.t.Helper()
+	return s.mount(name, "-o", strings.Fields(s.recipe("credential="))[3])
+}
+
+// serve starts the service on a port of its own.
+func (s *s3Site) serve(dir string) *s3Gateway {
+	s.t.Helper()
+	g := &s3Gateway{dir: dir}
 	s.must(s.prepare(g.dir))
 	port, cmd := 7070+s.gateways, s.command(s.unit("ExecStart", g.dir)[0], g.dir)
 	s.gateways++
 	cmd.Env = append(cmd.Env, fmt.Sprint("VGW_PORT=127.0.0.1:", port))
-	g.Process = s.background(name+"-gateway", cmd)
+	g.Process = s.background(filepath.Base(dir)+"-gateway", cmd)
 
 	certificate, err := os.ReadFile(filepath.Join(s.work, "s3.crt"))
 	s.must(err)
