@@ -42,7 +42,7 @@ type run struct {
 	blocks []*block
 	survey *survey    // not nil: the scheduler chooses a disk, and the moment
 	disk   *diskQueue // what it has chosen; nil: none
-	final  bool       // less than a chunk's worth of the file follows
+	final  bool       // it is in the last 64 MiB of a file with several chunks
 	latest int64      // monotonic time when it starts in any case; 0: no program waits for it. Guarded by scheduler.mu
 
 	spread bool         // the scheduler has given it to all disks of the survey, those of a stripe
@@ -100,7 +100,7 @@ func (rd *Read) readAhead(from, to int64) {
 		}
 		// What is shorter stays on the disk at which the stream is.
 		if u := rd.add(b, length); hdd && len(u.blocks) == runShort/blockSize {
-			u.survey, u.final = s.survey, int64(rd.f.Size())-o < chunk.Size
+			u.survey, u.final = s.survey, index > 0 && int64(rd.f.Size())-o < chunk.Size
 		}
 	}
 }
