@@ -22,34 +22,38 @@ type ssd struct {
 	absence *state.ServerAbsent // that the present leader has found in the changelog since the loss, or nil
 }
 
-// unwrittenLeases finds the one case in which a chunk is rightly named as missing though it has lost nothing. A leader has
-// inherited the lease of a fresh chunk, which was never written. A chunkserver has lost its log, and by the changelog it
-// may be in the set. All disks and the changelog would be the same if it had been the whole set, and had acknowledged
-// writes.
+// unwrittenLeases finds the one case in which a chunk is rightly named as missing though it has lost nothing. It is fresh
+// and leased, and was never written. A chunkserver has lost its log, and may have been the whole set: the leader has
+// inherited the lease, or the cluster had no other chunkserver. All disks and the changelog would be the same if that
+// one had acknowledged writes.
 type unwrittenLeases struct {
-	written, inherited, suspected map[chunk.ID]bool
+	written, mayBeAlone, suspected map[chunk.ID]bool
 }
 
 // follow is told of an entry before it is applied. It ends the run when such a chunk is given up: programs expect no error.
 func (u *unwrittenLeases) follow(w *world, op state.Op) {
 	st := w.truth.st
+	mayBeAlone := func(k state.ChunkInfo) bool {
+		u.mayBeAlone[k.ID] = true
+		return true
+	}
 	switch op := op.(type) {
 	case *state.BeginTerm:
-		st.Leases(func(k state.ChunkInfo) bool {
-			u.inherited[k.ID] = true
-			return true
-		})
+		st.Leases(mayBeAlone)
 		for _, h := range w.servers {
 			h.ssd.absence = nil
 		}
 	case *state.ServerSeen:
+		if len(st.Servers()) == 1 {
+			st.Leases(mayBeAlone)
+		}
 		if absence, ok := state.AbsenceOf(st, op.ID); ok {
 			i := slices.IndexFunc(w.servers, func(h *serverHost) bool { return h.id == op.ID })
 			w.servers[i].ssd.absence = &absence
 		}
 	case *state.LeaseDrop:
 		k, _ := st.Chunk(op.Chunk)
-		if k.Fresh && op.Version != 0 && u.inherited[k.ID] && u.suspected[k.ID] && !u.written[k.ID] {
+		if k.Fresh && op.Version != 0 && u.mayBeAlone[k.ID] && u.suspected[k.ID] && !u.written[k.ID] {
 			w.stats.SSDs.Undecidable++
 			w.Failf("nobody can know that chunk %v was never written", k.ID)
 		}
