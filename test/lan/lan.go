@@ -93,6 +93,8 @@ type Host struct {
 	dir  string // what it keeps
 	lan  *LAN
 
+	sharesPIDs bool
+
 	mu    sync.Mutex // guards what follows
 	s     *space     // nil while it is off
 	n     int        // of boots
@@ -127,7 +129,11 @@ func (h *Host) PowerOn() error {
 		fmt.Fprintf(&script, "mount -t overlay overlay -o lowerdir=%s,upperdir=%s/upper,workdir=%s/work %s\n", d, upper, upper, d)
 	}
 	fmt.Fprintf(&script, "cat %[1]s/uuid >%[2]s/boot; mount --bind %[2]s/boot %[1]s/boot_id\n", "/proc/sys/kernel/random", h.dir)
-	s, err := newSpace("--net --mount --uts --pid --fork --kill-child", script.String())
+	flags := "--net --mount --uts"
+	if !h.sharesPIDs {
+		flags += " --pid --fork --kill-child"
+	}
+	s, err := newSpace(flags, script.String())
 	if err != nil {
 		return fmt.Errorf("switch on %s: %w", h.Name, err)
 	}
@@ -138,6 +144,13 @@ func (h *Host) PowerOn() error {
 		return fmt.Errorf("plug %s in: %w", h.Name, err)
 	}
 	return nil
+}
+
+// SharePIDs boots the host anew in the caller's PID namespace, so that its mounts can inspect the caller in /proc.
+func (h *Host) SharePIDs() error {
+	h.PowerOff()
+	h.sharesPIDs = true
+	return h.PowerOn()
 }
 
 // makeUpper makes, at the first boot, the directories of the overlay of lower. A whiteout hides what a Varve that runs
@@ -208,9 +221,13 @@ func (h *Host) PowerOff() {
 	s := h.s
 	h.s = nil
 	h.mu.Unlock()
-	if s != nil {
-		s.end()
+	if s == nil {
+		return
 	}
+	if h.sharesPIDs {
+		s.killMembers()
+	}
+	s.end()
 }
 
 // Start starts a command on the host. The process ends with the host at the latest.
@@ -347,6 +364,23 @@ func onlyChild(pid int) (int, error) {
 }
 
 func (s *space) end() { s.cmd.Process.Kill() }
+
+// killMembers kills the processes in the space's UTS namespace, also those that they start meanwhile.
+func (s *space) killMembers() {
+	own, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/uts", s.init))
+	killed := map[int]bool{s.init: true, os.Getpid(): true} // a thread of this process enters the space to start others
+	for before := 0; err == nil && before < len(killed); {
+		before = len(killed)
+		entries, _ := os.ReadDir("/proc")
+		for _, e := range entries {
+			pid, notPID := strconv.Atoi(e.Name())
+			if uts, _ := os.Readlink("/proc/" + e.Name() + "/ns/uts"); notPID == nil && uts == own && !killed[pid] {
+				killed[pid] = true
+				_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
+			}
+		}
+	}
+}
 
 // all runs commands, words separated by blanks, in the network namespace.
 func (s *space) all(commands ...string) error {

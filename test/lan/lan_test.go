@@ -1,6 +1,9 @@
 package lan
 
 import (
+	"errors"
+	"io"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -87,5 +90,35 @@ func TestDelay(t *testing.T) {
 		if got, err := a.RoundTrip(b, 15); err != nil || got < want || got > latency.Bound(want*7/4) {
 			t.Errorf("a delay of %v gives a round trip of %v: %v", want, got, err)
 		}
+	}
+}
+
+// Such a host sees this process, and still takes its own along when it is switched off, orphans too.
+func TestSharedPIDs(t *testing.T) {
+	Require(t)
+	l, err := New("10.77.1.0/24")
+	if err != nil {
+		t.Skip(err)
+	}
+	defer l.Close()
+	h, err := l.Host("a", "10.77.1.1", t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := h.SharePIDs(); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("sh", "-c", "cat /proc/$PPID/cmdline; sleep 1000 &")
+	out, err := cmd.StdoutPipe()
+	if err = errors.Join(err, h.Start(cmd)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := cmd.Process.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	h.PowerOff()
+	// The pipe ends with the sleeper.
+	if said, err := io.ReadAll(out); err != nil || !strings.HasPrefix(string(said), os.Args[0]) {
+		t.Errorf("the host takes this process for %q: %v", said, err)
 	}
 }

@@ -73,10 +73,10 @@ func (a *arena) runSite(ctx context.Context, o options) (err error) {
 
 // start starts the cluster and mounts it.
 func (s *site) start() error {
-	if err := s.Start(); err != nil {
+	s.client = s.Hosts["client"] // this process is its programs
+	if err := errors.Join(s.client.SharePIDs(), s.Start()); err != nil {
 		return err
 	}
-	s.client = s.Hosts["client"]
 	for host, unit := range map[string]string{
 		"master1": "master", "master2": "master", "metalogger": "metalogger", "chunk1": "chunkd", "chunk2": "chunkd",
 	} {
