@@ -42,6 +42,11 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
+	if from < to {
+		if stop := r.starts.note(f.Ino(), s.first); s.next <= stop && stop < to {
+			to, s.upto = stop, max(from, stop)
+		}
+	}
 	records := s.stride.see(off, int64(len(p)), r.mostAhead(s))
 	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
 	if window := min(r.mostAhead(s), runLong); window > 0 && !s.over && rd.readRange(off, window) {

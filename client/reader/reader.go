@@ -123,6 +123,7 @@ type Reader struct {
 	lenders lenders
 	remotes remotes
 	disks   scheduler
+	starts  starts
 	ahead   atomic.Int64 // Limits.Ahead
 
 	overdue                   overdue
