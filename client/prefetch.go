@@ -36,7 +36,6 @@ type prefetcher struct {
 
 	mu     sync.Mutex
 	policy *prefetch.Policy
-	xattrs []xattrQuery // that programs have last had to wait for
 }
 
 // limit sets the windows. Under a limit of reads, data is fetched no further ahead than that of a stream.
@@ -124,7 +123,7 @@ func (n *node) listable() bool {
 func (p *prefetcher) decide(event func(now int64) prefetch.Batch) {
 	c := p.c
 	p.mu.Lock()
-	b, xattrs := event(p.now()), p.xattrs
+	b := event(p.now())
 	p.mu.Unlock()
 	for _, page := range b.Pages {
 		p.spawn(func() {
@@ -142,7 +141,7 @@ func (p *prefetcher) decide(event func(now int64) prefetch.Batch) {
 		p.spawn(func() { c.fetchW(c.ctx, ino) })
 	}
 	for _, ino := range b.Xattrs {
-		p.spawn(func() { c.fetchXattrs(c.ctx, ino, xattrs) })
+		p.spawn(func() { c.fetchXattrs(c.ctx, ino) })
 	}
 	for _, ino := range b.Targets {
 		p.spawn(func() { c.fetchTarget(c.ctx, ino) })

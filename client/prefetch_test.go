@@ -196,7 +196,7 @@ func TestXattrsAndTargetsAreFetchedAhead(t *testing.T) {
 	walk(t, c, c.Root(), watchPrefetch(c), func(ino inode.Ino) {
 		isFile := slices.Contains(files, ino)
 		c.withNode(ino, func(n *node) {
-			if n.target != nil || isFile && n.answers(xattrQuery{list: true}) && n.answers(xattrQuery{name: "user.n"}) {
+			if value, _ := n.xattr("user.n"); n.target != nil || n.xattrs.listed && value != nil {
 				cached++
 			}
 		})

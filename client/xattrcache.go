@@ -19,6 +19,7 @@ type xattrCache struct {
 	values map[string][]byte // nil value: absent
 	names  []byte            // each ended by a zero byte, in the master's order
 	listed bool              // names is valid
+	long   bool              // the list is too long to cache
 	edits  uint64            // counts local changes: a reply to a request from before one is out of date
 	// written sums up inode.XattrSize of the local changes since the inode had no attributes; 0: there may be others.
 	written int
@@ -55,18 +56,6 @@ func (x *xattrCache) get(a *inode.Attr, name string) (value []byte, known bool) 
 // complete reports whether all names are known.
 func (x *xattrCache) complete(a *inode.Attr) bool { return x.listed || a.Flags&inode.HasXattr == 0 }
 
-// probed reports whether a program has just asked for the first absent attribute, so that the list of names may save
-// requests.
-func (x *xattrCache) probed() bool {
-	absent := 0
-	for _, value := range x.values {
-		if value == nil {
-			absent++
-		}
-	}
-	return absent == 1 && !x.listed
-}
-
 // has reports whether a name is among the known ones.
 func (x *xattrCache) has(a *inode.Attr, name string) bool {
 	return a.Flags&inode.HasXattr != 0 && slices.Contains(strings.Split(string(x.names), "\x00"), name)
@@ -92,7 +81,7 @@ func (x *xattrCache) store(name string, value []byte, exists bool) {
 
 // storeNames caches the master's list of names.
 func (x *xattrCache) storeNames(names []byte) {
-	if len(names) <= maxXattrBytes {
+	if x.long = len(names) > maxXattrBytes; !x.long {
 		x.names, x.listed = names, true
 	}
 }
@@ -154,7 +143,7 @@ func (x *xattrCache) chmod(mode uint32) {
 // invalidate drops one value, and the list of names.
 func (x *xattrCache) invalidate(name string) {
 	delete(x.values, name)
-	x.names, x.listed, x.written = nil, false, 0
+	x.names, x.listed, x.long, x.written = nil, false, false, 0
 }
 
 // clear drops everything.

@@ -18,11 +18,13 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()
-	c.prefetch.readXattr(n, xattrQuery{name: name})
+	if n.attr.MayHaveXattr(name) {
+		c.prefetch.readXattr(n)
+	}
 	value, known := n.xattr(name)
-	edits, probed := n.xattrs.edits, !known && n.xattrs.probed()
+	edits, list := n.xattrs.edits, !known && n.listsXattrs()
 	n.mu.Unlock()
-	if probed {
+	if list {
 		_, _ = n.askXattrNames(ctx, edits) // askXattr reports a failure
 		n.mu.Lock()
 		value, known = n.xattr(name)
@@ -35,6 +37,11 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 		return value, nil
 	}
 	return n.askXattr(ctx, name, edits)
+}
+
+// listsXattrs reports whether to ask for the list, which brings the small values and tells what is absent. mu is held.
+func (n *node) listsXattrs() bool {
+	return n.known && n.can(inode.R) && !n.xattrs.listed && !n.xattrs.long
 }
 
 // askXattr asks the master for a value, and caches it if xattrCache.edits has stayed the same.
@@ -123,8 +130,7 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()
-	all := xattrQuery{list: true}
-	if c.prefetch.readXattr(n, all); n.answers(all) {
+	if c.prefetch.readXattr(n); n.known && n.can(inode.R) && n.xattrs.complete(&n.attr) {
 		names := n.xattrs.names
 		n.mu.Unlock()
 		return names, nil
@@ -136,11 +142,18 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 
 // askXattrNames is askXattr for the list of names.
 func (n *node) askXattrNames(ctx context.Context, edits uint64) ([]byte, error) {
-	if err := n.c.settle(ctx, n); err != nil { // some may have been set early
+	n.mu.Lock()
+	err := n.awaitLogged(ctx) // some may have been set early
+	told := true
+	if n.data != nil { // the master's ACL may lack a chmod
+		sets, kill := n.data.Local()
+		told = sets == 0 && !kill
+	}
+	if n.mu.Unlock(); err != nil {
 		return nil, err
 	}
 	var reply wire.BytesReply
-	err := n.ask(ctx, &wire.ListXattr{Ino: n.ino}, &reply, func(k *session.Call, err error) {
+	err = n.ask(ctx, &wire.ListXattr{Ino: n.ino}, &reply, func(k *session.Call, err error) {
 		if err != nil {
 			return
 		}
@@ -154,6 +167,11 @@ func (n *node) askXattrNames(ctx context.Context, edits uint64) ([]byte, error) 
 			reply.Bytes = inode.HideXattrs(reply.Bytes, func(name string) bool { return name == inode.XattrCaps })
 		}
 		n.xattrs.storeNames(reply.Bytes)
+		for _, x := range reply.Xattrs {
+			if told {
+				n.xattrs.store(x.Name, x.Value, true)
+			}
+		}
 	})
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package master
 
 import (
 	"math"
+	"strings"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
@@ -168,7 +169,15 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 		l.refuse(q, l.missing(m.Ino, status.Stale))
 		return
 	}
-	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(q.s.shownDir(l.st, m.Ino)), Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)})
+	shown, room := q.s.shownDir(l.st, m.Ino), wire.MaxListedXattrBytes
+	reply := &wire.BytesReply{Bytes: l.st.Xattrs(shown), Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)}
+	names := strings.Split(string(reply.Bytes), "\x00")
+	for _, name := range names[:min(len(names)-1, wire.MaxListedXattrs)] {
+		if value, _ := l.st.Xattr(shown, name); len(value) <= room && q.s.access().MayGetXattr(m.Ino, name) {
+			reply.Xattrs, room = append(reply.Xattrs, wire.ListedXattr{Name: name, Value: value}), room-len(value)
+		}
+	}
+	l.reply(q, reply)
 }
 
 // hold answers wire.Hold. Who holds a file in the trash can empty it, so that is not for a mount that may not purge.

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -32,6 +33,10 @@ func TestMappingAtTheMaster(t *testing.T) {
 	shared, private := put(top, "shared", inode.Dir, 0o777, 0), put(top, "private", inode.Dir, 0o700, 0)
 	public, secret := put(top, "public", inode.File, 0o644, 0), put(top, "secret", inode.File, 0o600, 0)
 	hidden, others := put(private, "hidden", inode.File, 0o666, 0), put(top, "others", inode.File, 0o600, 7)
+	for _, name := range []string{"user.x", "trusted.x"} {
+		holder.must(&wire.SetXattr{Ino: public, Name: name, Value: []byte("x")}, nil)
+		holder.must(&wire.SetXattr{Ino: secret, Name: name, Value: []byte("x")}, nil)
+	}
 	for _, who := range []string{wire.MapRoot, wire.MapAll} {
 		mapping := &wire.Mapping{Who: who, Uid: 500, Gid: 50}
 		mt := newConfined(t, m, addCredential(t, m, wire.CredentialArgs{Name: who, Path: new("/top"), Mapping: mapping}))
@@ -53,6 +58,8 @@ func TestMappingAtTheMaster(t *testing.T) {
 			&wire.GetAttr{Ino: hidden}:                                                    status.Access,
 			&wire.Layout{Ino: hidden, Count: 1}:                                           status.Access,
 			&wire.Layout{Ino: secret, Count: 1}:                                           status.Access,
+			&wire.GetXattr{Ino: secret, Name: "user.x"}:                                   status.Access,
+			&wire.GetXattr{Ino: public, Name: "trusted.x"}:                                status.NoAttr,
 			&wire.Acquire{Ino: public, Rights: inode.W}:                                   status.Access,
 			&wire.Acquire{Ino: hidden, Rights: inode.W}:                                   status.Access,
 		} {
@@ -61,6 +68,12 @@ func TestMappingAtTheMaster(t *testing.T) {
 		for name, want := range map[string]bool{"public": true, "secret": false, "others": who == wire.MapRoot} {
 			if got := len(mt.lookup(top, name).Chunks) > 0; got != want {
 				t.Errorf("mapping %s: a token for %s: %v", who, name, got)
+			}
+		}
+		for ino, want := range map[inode.Ino][]wire.ListedXattr{public: {{Name: "user.x", Value: []byte("x")}}, secret: nil} {
+			var list wire.BytesReply
+			if mt.must(&wire.ListXattr{Ino: ino}, &list); !reflect.DeepEqual(list.Xattrs, want) {
+				t.Errorf("mapping %s: the list of inode %d has the values %v", who, ino, list.Xattrs)
 			}
 		}
 		err := mt.call(&wire.Layout{Ino: others, Count: 1}, &wire.LayoutReply{})

@@ -23,12 +23,32 @@ func (m *Detail) Fields(c *codec.Codec) { c.Str(&m.Text, maxDetail) }
 type BytesReply struct {
 	Bytes  []byte
 	Rights inode.Rights // now held on the inode
+	// Xattrs has some of the attributes that a list names. With the feature Release6.
+	Xattrs []ListedXattr
 }
+
+// ListedXattr is an extended attribute whose value comes with the list of names.
+type ListedXattr struct {
+	Name  string
+	Value []byte
+}
+
+// Limits of BytesReply.Xattrs: their number, and the bytes of all values.
+const (
+	MaxListedXattrs     = 16
+	MaxListedXattrBytes = 4 << 10
+)
 
 func (*BytesReply) Kind() Kind { return KindBytesReply }
 func (m *BytesReply) Fields(c *codec.Codec) {
 	c.Bytes(&m.Bytes, maxXattr)
 	codec.Uint(c, &m.Rights)
+	if has(c, Release6) {
+		codec.List(c, &m.Xattrs, MaxListedXattrs, 8, func(c *codec.Codec, x *ListedXattr) {
+			c.Str(&x.Name, maxName)
+			c.Bytes(&x.Value, MaxListedXattrBytes)
+		})
+	}
 }
 
 // Attr encodes the attributes of an inode.

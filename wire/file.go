@@ -184,7 +184,7 @@ func (m *RemoveXattr) Fields(c *codec.Codec) {
 	}
 }
 
-// ListXattr asks for the names of the extended attributes. Reply: BytesReply.
+// ListXattr asks for the names of the extended attributes, and their values if they are small. Reply: BytesReply.
 type ListXattr struct{ Ino inode.Ino }
 
 func (*ListXattr) Kind() Kind              { return KindListXattr }

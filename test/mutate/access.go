@@ -25,4 +25,9 @@ var accessMutations = []aimed{
 	{mutation{"access-new-session", "a session that begins during a move-out or a change of its rule gets W",
 		"master/internal/confine/moveout.go", "c != nil {\n\t\ts.m.raise(",
 		"false && c != nil {\n\t\ts.m.raise("}, [][]string{{"./master/internal/confine"}}},
+	{mutation{"access-listed-xattrs", "a list of attributes has values that the mapping of a credential hides",
+		"master/handlers_mount_attr.go", " && q.s.access().MayGetXattr(m.Ino, name)", ""},
+		named("./master", "TestMappingAtTheMaster")},
+	{mutation{"access-listed-acl", "a list of attributes brings back the ACL from before a chmod",
+		"client/xattrs.go", "if told {", "if true || told {"}, named("./client", "TestListedACLFollowsChmod")},
 }

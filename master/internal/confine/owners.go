@@ -101,6 +101,12 @@ func (s *Session) MayWrite(ino inode.Ino) bool {
 	return j == nil || j.Permits(j.Inode(ino), inode.MayWrite)
 }
 
+// MayGetXattr reports whether the mapping of a session allows it to read an extended attribute.
+func (s *Session) MayGetXattr(ino inode.Ino, name string) bool {
+	j := s.judge()
+	return j == nil || j.MayGetXattr(j.Inode(ino), name) == nil
+}
+
 // MayFetch checks that the rule of a session allows tokens for the chunks of a file.
 func (s *Session) MayFetch(ino inode.Ino) error {
 	switch j := s.judge(); {
