@@ -137,6 +137,12 @@ func (h *Host) PowerOn() error {
 	if err != nil {
 		return fmt.Errorf("switch on %s: %w", h.Name, err)
 	}
+	if h.sharesPIDs {
+		if s.uts, err = os.Open(fmt.Sprintf("/proc/%d/ns/uts", s.init)); err != nil {
+			s.end()
+			return err
+		}
+	}
 	h.mu.Lock()
 	h.s, h.n = s, h.n+1
 	h.mu.Unlock()
@@ -224,8 +230,9 @@ func (h *Host) PowerOff() {
 	if s == nil {
 		return
 	}
-	if h.sharesPIDs {
+	if s.uts != nil {
 		s.killMembers()
+		_ = s.uts.Close() // it was only held
 	}
 	s.end()
 }
@@ -307,7 +314,8 @@ func (h *Host) Root() string {
 // space is a set of namespaces held open by a process that sleeps.
 type space struct {
 	cmd  *exec.Cmd
-	init int // process in the namespaces
+	init int      // process in the namespaces
+	uts  *os.File // of a host without a PID namespace; while it is open, no other namespace gets its number
 }
 
 // newSpace makes the namespaces that the flags of unshare(1) name and runs the
@@ -367,7 +375,7 @@ func (s *space) end() { s.cmd.Process.Kill() }
 
 // killMembers kills the processes in the space's UTS namespace, also those that they start meanwhile.
 func (s *space) killMembers() {
-	own, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/uts", s.init))
+	own, err := os.Readlink(fmt.Sprint("/proc/self/fd/", s.uts.Fd()))
 	killed := map[int]bool{s.init: true, os.Getpid(): true} // a thread of this process enters the space to start others
 	for before := 0; err == nil && before < len(killed); {
 		before = len(killed)
