@@ -122,7 +122,8 @@ func TestSnapInARestoredBackup(t *testing.T) {
 	was := c.sh(words + `$V snap remove . a b; echo new | dd of=written conv=notrunc,fsync status=none; $V fileinfo cut | tail -n +2`)
 	c.sh(words + "truncate -s 100 cut")
 	c.until(time.Minute, "the cut chunk has a new number, and the old copy is gone", func() bool {
-		return c.sh(words+"$V fileinfo cut | tail -n +2") != was && c.status().Servers[0].Chunks == 3
+		renumbered, s := c.sh(words+"$V fileinfo cut | tail -n +2") != was, c.status()
+		return renumbered && s.Servers[0].Chunks == 3 && s.Chunks.Deleting == 0
 	})
 	c.down()
 	c.sh("cd " + c.Dir + "; rm -r master; mv ../backup master; " + program + " master recover --dir master --yes")
