@@ -398,7 +398,8 @@ func (x *snapMachine) source(living inode.Ino) inode.Ino {
 
 func (x *snapMachine) share() {
 	at, count := x.index(), oneOf[uint32](x, 1, 2)
-	x.run(&Share{x.source(x.file()), x.index(), count, x.file(), at, x.sizeAt(at + count - 1)})
+	last := at + count - 1 // a leader always logs a size that reaches into this chunk
+	x.run(&Share{x.source(x.file()), x.index(), count, x.file(), at, max(x.sizeAt(last), uint64(last)*chunk.Size+1)})
 }
 
 // clone begins one, or takes it a step further.
