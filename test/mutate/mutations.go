@@ -75,7 +75,7 @@ var mutations = []mutation{
 	{"pass-blames-all", "damage in one victim keeps the others of its pass from being freed", "segment/clean.go",
 		"if !again && len(victims) == 1 {", "if !again {"},
 	{"move-from-cache", "the cleaner copies from a buffer that the read cache has given away", "segment/move.go",
-		"\terr := r.run()\n", "\terr := r.run()\n\tfor i := range r.list {\n\t\tif p := &r.list[i]; p.from != nil {\n\t\t\ts.ahead.cache.release(p.from)\n\t\t\tp.from = nil\n\t\t}\n\t}\n"},
+		"\terr := r.run()\n", "\terr := r.run()\n\tfor i := range r.list {\n\t\tif p := &r.list[i]; p.from != nil {\n\t\t\ts.ahead.shared.release(p.from)\n\t\t\tp.from = nil\n\t\t}\n\t}\n"},
 	{"trim-marks", "a trim takes the first free mark along", "segment/free.go",
 		"t.Trim(g.base()+blockSize,", "t.Trim(g.base(),"},
 	{"zeros-over-marks", "zeros are written over the marks of a trimmed segment", "segment/keep.go",
