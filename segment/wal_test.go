@@ -26,6 +26,10 @@ func manualDisk() *sim.Disk { return sim.New(sim.Config{Seed: 1, Mode: sim.Manua
 func openHybrid(t *testing.T, disk, ssd *sim.Disk, size int64, want map[chunk.ID][]byte) *hybrid {
 	t.Helper()
 	cfg := Config{Medium: engine.HDD, SegmentSize: 8 << 20, Limit: 1 << 30, Create: &testIdentity, Log: testLog}
+	disk.SetMode(sim.Manual) // else the store would not see that an operation is still running
+	if ssd != nil {
+		ssd.SetMode(sim.Manual)
+	}
 	onSSD(&cfg, disk, ssd, size, rand.New(rand.NewPCG(1, 1)), func() {})
 	s, err := OpenManual(cfg, cfg.step)
 	if err != nil {
