@@ -25,7 +25,7 @@ var beliefMutations = []aimed{
 	{mutation{"belief-mode-beside-writer", "the kernel discards a new mode beside a writer", "fuse/internal/isize/isize.go",
 		"return s.Unchecked || ", "return true || "}, onMounts("^TestTwoMounts$/ModeBesideWriter")},
 	{mutation{"belief-async-read", "an asynchronous read raises the size over a cached append", "fuse/internal/cache/readers.go",
-		"	q.forRead = true\n", ""}, onMounts("^TestTwoMounts$/AsyncReadsOfLog")},
+		"	q.forRead = true\n", ""}, onMounts("^TestCallsBesideStalledAppend$")},
 	{mutation{"belief-stalled-append", "the size is raised over a cached append that takes long", "fuse/internal/cache/refresh.go",
 		" && n.mayAwaitItself(c, a)", ""}, onMounts("^TestCallsBesideStalledAppend$")},
 	{mutation{"belief-stalled-drop", "fstat returns while a revocation has yet to drop pages", "fuse/internal/cache/invalidator.go",

@@ -38,8 +38,8 @@ var warmMutations = []aimed{
 	{mutation{"warm-presumes-unknown", "a new leader does not wait for a mount that may write anywhere", "master/grace.go",
 		"l.caps.MayWriteAny(s.id) {", "false {"}, warm},
 
-	{mutation{"warm-return-keeps-pages", "R goes back unasked, and the kernel keeps its pages", "internal/fileproto/return.go",
-		"	m.Host.Invalidate(notified)\n", "	_ = notified\n"}, warm},
+	{mutation{"warm-return-untold", "R goes back unasked, and the kernel keeps the attributes", "internal/fileproto/return.go",
+		"	m.Host.Invalidate(notified)\n", "	_ = notified\n"}, named("./client", "TestEvictedGoBack")},
 	{mutation{"warm-return-keeps-r", "a mount goes on using the R that it has given back", "internal/fileproto/return.go",
 		"		it.Node.caps.Surrender(it.Revocation)\n", ""}, [][]string{{"./client", "-run", "^TestIdleCacheGoesBack"}}},
 	{mutation{"warm-no-budget", "listings are granted R beyond the budget", "master/internal/grants/vetoes.go",

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/rig"
 )
 
@@ -24,7 +25,9 @@ func TestCallsBesideStalledAppend(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	here, there, source := c.Mount(t), c.MountWith(t, rig.MountOptions{}), c.MountWith(t, rig.MountOptions{})
 	write(t, filepath.Join(source.Dir, "record"), stalled)
+	asyncRead := asyncReader(t, filepath.Join(here, "aio"))
 	calls := map[string]func(*os.File) error{
+		"aio":   func(*os.File) error { return asyncRead() },
 		"read":  func(*os.File) error { return nil },
 		"fstat": func(f *os.File) error { _, err := f.Stat(); return err },
 		"open":  func(f *os.File) error { return openAnd(f.Name(), os.O_RDONLY, func(*os.File) error { return nil }) },
@@ -85,6 +88,19 @@ func TestCallsBesideStalledAppend(t *testing.T) {
 	callers.Wait()
 	for name := range calls {
 		wantText(t, filepath.Join(here, name), first+other+stalled)
+	}
+}
+
+// asyncReader makes a file and opens it. The result reads it by io_submit.
+func asyncReader(t *testing.T, path string) func() error {
+	write(t, path, "")
+	row := calls.Named("read/aio/O_RDWR")
+	reader := calls.All().Where(func(r *calls.Row) bool { return r == row }).File(path)
+	must(t, reader.OpenAll())
+	t.Cleanup(func() { must(t, reader.Close()) })
+	return func() error {
+		_, err := reader.Do(row, calls.Args{N: 100, SizeKnown: true})
+		return err
 	}
 }
 

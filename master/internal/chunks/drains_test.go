@@ -246,6 +246,8 @@ func TestDrainIsNoLackOfSpace(t *testing.T) {
 	c.failOver()
 	place := func() error { return c.Placer.First(new(Placed), session, class.Of(2), &SmallFiles{}) }
 	wantCode(t, "while the others are away", place(), status.NoServers)
+	c.pass(serverWait)
+	wantCode(t, "when they have been away for long", place(), status.NoServers)
 	for _, s := range c.servers[1:] {
 		s.reg.Disks[0].Free = 0
 		s.join()
