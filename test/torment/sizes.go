@@ -139,8 +139,9 @@ func quantile(samples []size, quantity int, q float64) float64 {
 }
 
 // judge prints the lower quartile of each quarter, which work in progress and garbage hardly move. If strict, it fails
-// where that has grown from the third quarter to the fourth. A process that was restarted meanwhile grows from nothing,
-// and must only stay below the greatest size that it has had.
+// where that of the fourth quarter exceeds both the second and the third, since memory that the runtime has returned
+// for a while is no leak. A process that was restarted meanwhile grows from nothing, and must only stay below the
+// greatest size that it has had.
 func (h history) judge(log io.Writer, strict bool) error {
 	var grown []string
 	for _, name := range slices.Sorted(maps.Keys(h)) {
@@ -155,7 +156,7 @@ func (h history) judge(log io.Writer, strict bool) error {
 				fmt.Fprintf(log, "  %4.0f %4.0f %4.0f %4.0f %s",
 					quantile(quarters[0], i, 0.25), quantile(quarters[1], i, 0.25), before, after, q.name)
 			}
-			if restarted {
+			if before = max(before, quantile(quarters[1], i, 0.25)); restarted {
 				before = quantile(slices.Concat(quarters[:3]...), i, 1)
 			}
 			if before > 0 && after > before*1.05+q.slack {

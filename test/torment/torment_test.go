@@ -130,6 +130,8 @@ func TestNoticesGrowth(t *testing.T) {
 		grows bool
 	}{
 		"level":     {func(n int) (int, int) { return 1, min(n, 100) + n%7*10 }, false},
+		"dip":       {func(n int) (int, int) { return 1, []int{171, 174, 161, 174}[4*n/sampleCount] }, false},
+		"late":      {func(n int) (int, int) { return 1, []int{171, 174, 161, 190}[4*n/sampleCount] }, true},
 		"restarted": {func(n int) (int, int) { return 1 + n/110, 10 + n%110 }, false},
 		"growing":   {func(n int) (int, int) { return 1, 100 + n/3 + n%7*10 }, true},
 	} {
