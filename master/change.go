@@ -155,6 +155,7 @@ func (l *loop) step(c *change) {
 	}
 	c.logged = true
 	l.conflicts.Log(&c.claim)
+	l.returned.logged(c.s, c.claim.Marked())
 	l.append(c, op)
 }
 

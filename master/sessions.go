@@ -106,7 +106,7 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 	}
 	s.summary.narrowed, s.summary.looked = l.now, l.now
 	s.inherited = state.OutageOf(l.st, s.id)
-	s.expiredAt = s.inherited.Expired
+	s.outages.expire(s.inherited.Expired)
 	if info.Credential != "" {
 		s.root, s.confinement = info.Root, l.confine.Join(s.id, info.Credential, confinedMount{l, s})
 	}
@@ -218,6 +218,7 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	l.attach(s, q)
 	forked := s.takeTimeline(l, m)
 	kept := l.confirm(s, m, returning, late)
+	s.noteLostW(l, m.Held)
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
 	reply := l.sessionReply(s, kept, forked)
 	reply.LocksLost, reply.Unlocked, reply.KeptCached = !locked, unlocked, l.caps.KeepsCached(s.id)
@@ -370,6 +371,7 @@ func (l *loop) ended(s *session) {
 	l.confine.Leave(s.id)
 	s.setUnreserved(l, 0)
 	delete(l.sessions, s.id)
+	l.returned.leave(s)
 	l.ordered = slices.DeleteFunc(l.ordered, func(other *session) bool { return other == s })
 	l.wakeLocks(l.locks.CloseSession(s.id))
 	l.turns.Leave(s.id)
@@ -451,7 +453,8 @@ func (l *loop) expire(s *session) {
 	if s.state == sessionReturning && l.inGrace() { // else it holds what it was presumed to
 		l.caps.Inherit(s.id, s.tracked(l) && s.inherited.Lost&state.LostWrite == 0)
 	}
-	s.state, s.conn, s.expiredAt = sessionExpired, nil, cmp.Or(state.ExpiredAt(l.st, s.id), l.wall())
+	s.state, s.conn = sessionExpired, nil
+	s.outages.expire(cmp.Or(state.ExpiredAt(l.st, s.id), l.wall()))
 	l.quota.EndSession(s.id)
 	l.caps.DropUnlisted(s.id)
 	l.caps.SeizeRevoked(s.id)
