@@ -43,7 +43,7 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	defer s.mu.Unlock()
 	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
 	if from < to {
-		if stop := r.starts.note(f.Ino(), s.first); s.next <= stop && stop < to {
+		if stop := r.starts.note(f.Ino(), s.first, time.Duration(r.now())); s.next <= stop && stop < to {
 			to, s.upto = stop, max(from, stop)
 		}
 	}

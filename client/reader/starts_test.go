@@ -30,3 +30,17 @@ func TestRangesAreFetchedOnce(t *testing.T) {
 		t.Errorf("a stream through all ranges has read only %d of 64 blocks ahead", ahead)
 	}
 }
+
+func TestStartsAge(t *testing.T) {
+	var known starts
+	known.note(1, 50, 0)
+	known.note(1, 80, 0)
+	known.note(2, 20, startsLast/2)
+	if end := known.note(1, 10, startsLast/2); end != 50 {
+		t.Errorf("the range ends at %d, want 50", end)
+	}
+	known.note(1, 80, startsLast/2) // this stream goes on
+	if end := known.note(1, 10, startsLast); end != 80 {
+		t.Errorf("later the range ends at %d, want 80", end)
+	}
+}
