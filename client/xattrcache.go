@@ -1,10 +1,12 @@
 package client
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // Limits of the xattrCache of one inode.
@@ -16,11 +18,11 @@ const (
 // xattrCache holds extended attributes of one inode under capability R, guarded by node.mu. The flags of the inode
 // summarize them, so some methods take its attributes.
 type xattrCache struct {
-	values map[string][]byte // nil value: absent
-	names  []byte            // each ended by a zero byte, in the master's order
-	listed bool              // names is valid
-	long   bool              // the list is too long to cache
-	edits  uint64            // counts local changes: a reply to a request from before one is out of date
+	values  map[string][]byte // nil value: absent
+	names   []byte            // each ended by a zero byte, in the master's order
+	listed  bool              // names is valid
+	partial bool              // the last list has not brought all values, so it is not worth another request
+	edits   uint64            // counts local changes: a reply to a request from before one is out of date
 	// written sums up inode.XattrSize of the local changes since the inode had no attributes; 0: there may be others.
 	written int
 }
@@ -79,10 +81,17 @@ func (x *xattrCache) store(name string, value []byte, exists bool) {
 	}
 }
 
-// storeNames caches the master's list of names.
-func (x *xattrCache) storeNames(names []byte) {
-	if x.long = len(names) > maxXattrBytes; !x.long {
+// storeList caches the master's list of names, and the values that have come with it.
+func (x *xattrCache) storeList(names []byte, values []wire.ListedXattr) {
+	if len(names) <= maxXattrBytes {
 		x.names, x.listed = names, true
+	}
+	x.partial = len(values) < bytes.Count(names, []byte{0})
+	if len(x.values)+len(values) > maxXattrs {
+		clear(x.values) // else store would drop some of the new ones
+	}
+	for _, v := range values {
+		x.store(v.Name, v.Value, true)
 	}
 }
 
@@ -143,7 +152,7 @@ func (x *xattrCache) chmod(mode uint32) {
 // invalidate drops one value, and the list of names.
 func (x *xattrCache) invalidate(name string) {
 	delete(x.values, name)
-	x.names, x.listed, x.long, x.written = nil, false, false, 0
+	x.names, x.listed, x.written = nil, false, 0
 }
 
 // clear drops everything.

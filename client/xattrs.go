@@ -41,7 +41,7 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 
 // listsXattrs reports whether to ask for the list, which brings the small values and tells what is absent. mu is held.
 func (n *node) listsXattrs() bool {
-	return n.known && n.can(inode.R) && !n.xattrs.listed && !n.xattrs.long
+	return n.known && n.can(inode.R) && !n.xattrs.listed && !n.xattrs.partial
 }
 
 // askXattr asks the master for a value, and caches it if xattrCache.edits has stayed the same.
@@ -142,18 +142,11 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 
 // askXattrNames is askXattr for the list of names.
 func (n *node) askXattrNames(ctx context.Context, edits uint64) ([]byte, error) {
-	n.mu.Lock()
-	err := n.awaitLogged(ctx) // some may have been set early
-	told := true
-	if n.data != nil { // the master's ACL may lack a chmod
-		sets, kill := n.data.Local()
-		told = sets == 0 && !kill
-	}
-	if n.mu.Unlock(); err != nil {
+	if err := n.c.settle(ctx, n); err != nil { // some may have been set early
 		return nil, err
 	}
 	var reply wire.BytesReply
-	err = n.ask(ctx, &wire.ListXattr{Ino: n.ino}, &reply, func(k *session.Call, err error) {
+	err := n.ask(ctx, &wire.ListXattr{Ino: n.ino}, &reply, func(k *session.Call, err error) {
 		if err != nil {
 			return
 		}
@@ -166,12 +159,8 @@ func (n *node) askXattrNames(ctx context.Context, edits uint64) ([]byte, error) 
 		if n.attr.Flags&inode.HasCaps == 0 { // a write may have taken it, of which the master will hear
 			reply.Bytes = inode.HideXattrs(reply.Bytes, func(name string) bool { return name == inode.XattrCaps })
 		}
-		n.xattrs.storeNames(reply.Bytes)
-		for _, x := range reply.Xattrs {
-			if told {
-				n.xattrs.store(x.Name, x.Value, true)
-			}
-		}
+		n.xattrs.storeList(reply.Bytes, reply.Xattrs)
+		n.xattrs.chmod(n.attr.Mode) // the master may not have heard of the last one
 	})
 	if err != nil {
 		return nil, err

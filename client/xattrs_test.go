@@ -38,11 +38,11 @@ func TestXattrsComeWithTheList(t *testing.T) {
 	maker, c := cl.connect(nil), cl.connect(nil)
 	for name, row := range map[string]struct {
 		sizes []int
-		most  uint64
+		want  uint64
 	}{
 		"small":   {[]int{30, 0, 200}, 1},
-		"a large": {[]int{30, 5000, 200}, 2},
-		"much":    {[]int{3000, 3000, 200}, 2},
+		"a large": {[]int{30, 1100, 200}, 2}, // it would double what the inode takes in the cache
+		"much":    {[]int{700, 700, 200}, 2},
 		"many":    {slices.Repeat([]int{10}, 18), 3},
 	} {
 		f := create(t, maker, name)
@@ -61,8 +61,8 @@ func TestXattrsComeWithTheList(t *testing.T) {
 				}
 			}
 		})
-		if requests > row.most {
-			t.Errorf("%s: %d requests, want %d", name, requests, row.most)
+		if requests != row.want {
+			t.Errorf("%s: %d requests, want %d", name, requests, row.want)
 		}
 		noError(t, maker.SetXattr(bg, f.Ino(), key(2), []byte("new"), 0, false))
 		if got, err := c.GetXattr(bg, f.Ino(), key(2)); string(got) != "new" {
@@ -71,10 +71,34 @@ func TestXattrsComeWithTheList(t *testing.T) {
 	}
 }
 
-// A list that is fetched while the master lacks a chmod does not bring the old ACL back.
-func TestListedACLFollowsChmod(t *testing.T) {
+// A program that sets an attribute and reads it back costs one request for that, however many the file has.
+func TestXattrIsReadBackWithOneRequest(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	maker, c := cl.connect(nil), cl.connect(nil)
+	for _, count := range []int{3, 16, 40} {
+		f := create(t, maker, fmt.Sprint(count))
+		for i := range count {
+			noError(t, maker.SetXattr(bg, f.Ino(), fmt.Sprint("user.", i), []byte("old"), 0, false))
+		}
+		noError(t, f.Close())
+		attr(t, c, f.Ino())
+		_, err := c.ListXattr(bg, f.Ino())
+		noError(t, err)
+		for i := range count {
+			name := fmt.Sprint("user.", i)
+			noError(t, c.SetXattr(bg, f.Ino(), name, []byte("new"), 0, false))
+			var got []byte
+			if n := requestsOf(c, func() { got, err = c.GetXattr(bg, f.Ino(), name) }); n > 1 || string(got) != "new" {
+				t.Fatalf("%s of %d: %q after %d requests: %v", name, count, got, n, err)
+			}
+		}
+	}
+}
+
+// While the master lacks a chmod, no mount sees the old ACL.
+func TestListedACLFollowsChmod(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	maker, c, other := cl.connect(nil), cl.connect(nil), cl.connect(nil)
 	acl := inode.ACL{{Tag: inode.ACLUserObj, Perm: 6}, {Tag: inode.ACLUser, ID: 7, Perm: 6}, {Tag: inode.ACLGroupObj},
 		{Tag: inode.ACLMask, Perm: 6}, {Tag: inode.ACLOther}}
 	made := create(t, maker, "f")
@@ -85,9 +109,27 @@ func TestListedACLFollowsChmod(t *testing.T) {
 	noError(t, err)
 	_, err = c.ListXattr(bg, f.Ino())
 	noError(t, err)
-	value, err := c.GetXattr(bg, f.Ino(), inode.XattrAccess)
-	noError(t, err)
-	if got, _ := inode.ParseACL(value); len(got) != len(acl) || got[3].Perm != 0 {
-		t.Errorf("the ACL is %v after chmod 600", got)
+	for i, reader := range []*Client{c, other} {
+		value, err := reader.GetXattr(bg, f.Ino(), inode.XattrAccess)
+		noError(t, err)
+		if got, _ := inode.ParseACL(value); len(got) != len(acl) || got[3].Perm != 0 {
+			t.Errorf("on mount %d the ACL is %v after chmod 600", i, got)
+		}
+	}
+}
+
+// Another mount sees an attribute that was set asynchronously, although it has not asked for the inode.
+func TestXattrsOfAnotherMountsQueue(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	c, other := cl.connect(nil), cl.connect(nil)
+	alone(t, c, "d")
+	for i := range 20 {
+		f := create(t, c, fmt.Sprint("f", i))
+		noError(t, f.Sync(bg, false))
+		noError(t, c.SetXattr(bg, f.Ino(), "user.a", []byte("v"), 0, false))
+		if names, err := other.ListXattr(bg, f.Ino()); string(names) != "user.a\x00" {
+			t.Fatalf("file %d has %q: %v", i, names, err)
+		}
+		noError(t, f.Close())
 	}
 }

@@ -154,6 +154,9 @@ func (l *loop) removeXattr(q *request, m *wire.RemoveXattr) {
 // getXattr answers wire.GetXattr.
 func (l *loop) getXattr(q *request, m *wire.GetXattr) {
 	l.load.CountRead()
+	if !l.glimpsed(q, m.Ino) {
+		return
+	}
 	value, ok := l.st.Xattr(q.s.shownDir(l.st, m.Ino), m.Name)
 	if !ok {
 		l.refuse(q, l.missing(m.Ino, status.NoAttr))
@@ -167,6 +170,9 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 	l.load.CountRead()
 	if _, ok := l.st.Attr(m.Ino); !ok {
 		l.refuse(q, l.missing(m.Ino, status.Stale))
+		return
+	}
+	if !l.glimpsed(q, m.Ino) {
 		return
 	}
 	shown, room := q.s.shownDir(l.st, m.Ino), wire.MaxListedXattrBytes

@@ -33,10 +33,10 @@ type ListedXattr struct {
 	Value []byte
 }
 
-// Limits of BytesReply.Xattrs: their number, and the bytes of all values.
+// Limits of BytesReply.Xattrs: their number, and the bytes of all values, which a mount caches unasked.
 const (
 	MaxListedXattrs     = 16
-	MaxListedXattrBytes = 4 << 10
+	MaxListedXattrBytes = 1 << 10
 )
 
 func (*BytesReply) Kind() Kind { return KindBytesReply }

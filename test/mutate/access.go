@@ -29,5 +29,5 @@ var accessMutations = []aimed{
 		"master/handlers_mount_attr.go", " && q.s.access().MayGetXattr(m.Ino, name)", ""},
 		named("./master", "TestMappingAtTheMaster")},
 	{mutation{"access-listed-acl", "a list of attributes brings back the ACL from before a chmod",
-		"client/xattrs.go", "if told {", "if true || told {"}, named("./client", "TestListedACLFollowsChmod")},
+		"client/xattrs.go", "n.xattrs.chmod(n.attr.Mode)", ""}, named("./client", "TestListedACLFollowsChmod")},
 }
