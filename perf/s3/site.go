@@ -21,7 +21,7 @@ const chunkservers, endpoint, bucket = 3, "127.0.0.1:7070", "/bucket"
 
 var client = s3client.Client{
 	URL: "http://" + endpoint, User: "bench", Secret: "benchmark",
-	HTTP: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000}},
+	HTTP: http.DefaultClient,
 }
 
 // site is a cluster with two copies and no trash, a mount, and a gateway on it.
@@ -123,8 +123,7 @@ func (s *site) open() error {
 	if err := run(s.mount()); err != nil {
 		return err
 	}
-	s.gateway = exec.Command(*gateway, "--port", endpoint, "--access", client.User, "--secret", client.Secret,
-		"--keep-alive", "--quiet", "posix", s.dir)
+	s.gateway = exec.Command(*gateway, "--port", endpoint, "--access", client.User, "--secret", client.Secret, "--quiet", "posix", s.dir)
 	s.gateway.Stderr = os.Stderr
 	if err := s.gateway.Start(); err != nil {
 		return err
@@ -138,7 +137,6 @@ func (s *site) open() error {
 // cool leaves nothing in the caches of the mount, and no chunk in the page cache.
 func (s *site) cool() error {
 	_, _ = s.gateway.Process.Kill(), s.gateway.Wait()
-	client.HTTP.CloseIdleConnections()
 	if err := run(exec.Command("umount", s.dir)); err != nil {
 		return err
 	}

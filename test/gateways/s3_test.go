@@ -1,6 +1,9 @@
 package gateways
 
 import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/test/process"
 )
@@ -196,4 +200,32 @@ func TestS3Confinement(t *testing.T) {
 			t.Errorf("the service starts on a mount that has only %s", options)
 		}
 	}
+}
+
+// Current SDKs send a checksum after the object. The gateway answers without reading the end of such a request, so it
+// must not take that for the next one.
+func TestS3TrailingChecksum(t *testing.T) {
+	s, g := startS3(t)
+	req, err := http.NewRequest(http.MethodPut, g.URL+bucket+"/key", strings.NewReader("1\r\nx\r\n0\r\nx-amz-checksum-crc32:jNwWgw==\r\n\r\n"))
+	s.must(err)
+	req.TransferEncoding, req.Header = []string{"chunked"}, http.Header{
+		"Content-Encoding": {"aws-chunked"}, "X-Amz-Content-Sha256": {"STREAMING-UNSIGNED-PAYLOAD-TRAILER"},
+		"X-Amz-Decoded-Content-Length": {"1"}, "X-Amz-Trailer": {"x-amz-checksum-crc32"},
+	}
+	g.Sign(req)
+	var text bytes.Buffer
+	s.must(req.Write(&text))
+	conn, err := tls.Dial("tcp", req.URL.Host, g.HTTP.Transport.(*http.Transport).TLSClientConfig)
+	s.must(err)
+	defer conn.Close()
+	s.must(conn.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = conn.Write(bytes.TrimSuffix(text.Bytes(), []byte("0\r\n\r\n")))
+	s.must(err)
+	answer, err := http.ReadResponse(bufio.NewReader(conn), req)
+	s.must(err)
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK || !answer.Close {
+		t.Errorf("the answer is %q; it ends the connection: %v", answer.Status, answer.Close)
+	}
+	s.wantObject(g, bucket+"/key", "x")
 }

@@ -4,6 +4,7 @@ package s3client
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/xml"
@@ -39,7 +40,7 @@ func (c Client) Do(method, path string, header http.Header, body []byte, to io.W
 
 // Send is Do for any request.
 func (c Client) Send(req *http.Request, to io.Writer) (http.Header, error) {
-	c.sign(req)
+	c.Sign(req)
 	answer, err := c.HTTP.Do(req)
 	if err != nil {
 		return nil, err
@@ -54,9 +55,10 @@ func (c Client) Send(req *http.Request, to io.Writer) (http.Header, error) {
 	return answer.Header, err
 }
 
-// sign adds a signature of version 4. It leaves the body out, as clients do under TLS.
-func (c Client) sign(req *http.Request) {
-	const algorithm, body = "AWS4-HMAC-SHA256", "UNSIGNED-PAYLOAD"
+// Sign adds a signature of version 4. It leaves the body out, as clients do under TLS.
+func (c Client) Sign(req *http.Request) {
+	const algorithm = "AWS4-HMAC-SHA256"
+	body := cmp.Or(req.Header.Get("X-Amz-Content-Sha256"), "UNSIGNED-PAYLOAD")
 	now := time.Now().UTC().Format("20060102T150405Z")
 	req.Header.Set("X-Amz-Date", now)
 	req.Header.Set("X-Amz-Content-Sha256", body)
