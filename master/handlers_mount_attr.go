@@ -151,10 +151,16 @@ func (l *loop) removeXattr(q *request, m *wire.RemoveXattr) {
 	l.begin(l.changeAttr(q, m.Once, m.Ino, &state.RemoveXattr{Ino: m.Ino, Name: m.Name}))
 }
 
+// xattrsLogged is glimpsed for extended attributes. Mounts that share W change none of them asynchronously.
+func (l *loop) xattrsLogged(q *request, ino inode.Ino) bool {
+	writer := l.writerOf(q, ino)
+	return writer == nil || l.caps.Shares(writer.id, ino) || l.inDirSlice(q, ino) && l.glimpsed(q, ino)
+}
+
 // getXattr answers wire.GetXattr.
 func (l *loop) getXattr(q *request, m *wire.GetXattr) {
 	l.load.CountRead()
-	if !l.glimpsed(q, m.Ino) {
+	if !l.xattrsLogged(q, m.Ino) {
 		return
 	}
 	value, ok := l.st.Xattr(q.s.shownDir(l.st, m.Ino), m.Name)
@@ -172,7 +178,7 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 		l.refuse(q, l.missing(m.Ino, status.Stale))
 		return
 	}
-	if !l.glimpsed(q, m.Ino) {
+	if !l.xattrsLogged(q, m.Ino) {
 		return
 	}
 	shown, room := q.s.shownDir(l.st, m.Ino), wire.MaxListedXattrBytes
