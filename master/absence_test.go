@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -144,42 +143,6 @@ func (mt *mount) back(m *Master, held ...wire.Held) *mount {
 	return next
 }
 
-// A mount sends its old operations some time after it has returned. Without W, no other mount waits for them.
-func TestOvertakenBeforeTheOperationArrives(t *testing.T) {
-	t.Parallel()
-	for _, name := range []string{"at once", "after another outage"} {
-		t.Run(name, func(t *testing.T) {
-			m := startMaster(t, patientConfig(t))
-			a, b := newMount(t, m), newMount(t, m)
-			logged, later, own := a.mkfile(inode.Root, "logged").Ino, a.mkfile(inode.Root, "later").Ino, a.mkfile(inode.Root, "own").Ino
-			early := wire.Early{Time: time.Now().UnixNano()}
-			a.fallSilent(m)
-			var held []wire.Held
-			for _, ino := range []inode.Ino{logged, later, own} {
-				b.getattr(ino)
-				held = append(held, wire.Held{Ino: ino, Rights: inode.R | inode.W})
-			}
-			inFlight := &conflict.Claim{Session: b.session.Session}
-			onLoop(m, func(l *loop) { l.conflicts.Mark(inFlight, logged); l.conflicts.Log(inFlight) })
-			a = a.back(m, held...)
-			onLoop(m, func(l *loop) { l.conflicts.Unmark(inFlight) })
-			b.must(chmodOf(later), nil)
-			a.must(&wire.SetAttr{Ino: own, Valid: wire.SetMode, Mode: 0o700, Early: early}, nil)
-			if name != "at once" {
-				a.fallSilent(m)
-				a = a.back(m)
-			}
-			a.fails(&wire.SetAttr{Ino: logged, Valid: wire.SetMode, Mode: 0o777, Early: early}, status.Exists)
-			a.fails(&wire.SetAttr{Ino: later, Valid: wire.SetMode, Mode: 0o777, Early: early}, status.Exists)
-			a.must(&wire.SetAttr{Ino: own, Valid: wire.SetMode, Mode: 0o777, Early: early}, nil)
-			a.must(&wire.SessionClose{}, nil)
-			if n := ofLoop(m, func(l *loop) int { return len(l.returned) }); n != 0 {
-				t.Errorf("%d inodes are still watched for a session that has ended", n)
-			}
-		})
-	}
-}
-
 // An operation is judged by what has happened since the first outage after it was queued, and by nothing before.
 func TestOvertakenInTwoOutages(t *testing.T) {
 	t.Parallel()
@@ -194,10 +157,29 @@ func TestOvertakenInTwoOutages(t *testing.T) {
 	second := wire.Early{Time: time.Now().UnixNano()}
 	a.fallSilent(m)
 	a = a.back(m)
+	a.getattr(written) // as through a hard link
 	a.fails(&wire.Remove{Parent: inode.Root, Name: "written", Ino: written, Early: first}, status.Exists)
 	a.fails(&wire.SetAttr{Ino: chmod, Valid: wire.SetMode, Mode: 0o777, Early: first}, status.Exists)
 	a.must(&wire.Remove{Parent: inode.Root, Name: "written", Ino: written, Early: second}, nil)
 	a.must(&wire.SetAttr{Ino: chmod, Valid: wire.SetMode, Mode: 0o777, Early: second}, nil)
+}
+
+// Neither the mount's own changes count, nor those of another mount that have failed.
+func TestNotOvertaken(t *testing.T) {
+	t.Parallel()
+	m := startMaster(t, patientConfig(t))
+	a, b := newMount(t, m), newMount(t, m)
+	own, failed := a.mkfile(inode.Root, "own").Ino, a.mkfile(inode.Root, "failed").Ino
+	a.getattr(own)
+	early := wire.Early{Time: time.Now().UnixNano()}
+	for range 2 {
+		a.fallSilent(m)
+		a = a.back(m, wire.Held{Ino: own, Rights: inode.R}, wire.Held{Ino: failed, Rights: inode.W})
+		b.fails(&wire.RemoveXattr{Ino: failed, Name: "user.none"}, status.NoAttr)
+		a.must(&wire.SetAttr{Ino: own, Valid: wire.SetMtime, Mtime: time.Now().Add(time.Hour).UnixNano()}, nil)
+		a.must(&wire.SetXattr{Ino: own, Name: "user.a", Queued: early.Time}, nil)
+	}
+	a.must(&wire.SetXattr{Ino: failed, Name: "user.a", Queued: early.Time}, nil)
 }
 
 func nextLeader(t *testing.T, m *Master, cfg Config) *Master {

@@ -155,7 +155,6 @@ func (l *loop) step(c *change) {
 	}
 	c.logged = true
 	l.conflicts.Log(&c.claim)
-	l.returned.logged(c.s, c.claim.Marked())
 	l.append(c, op)
 }
 

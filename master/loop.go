@@ -74,7 +74,6 @@ type loop struct {
 	caps       *grants.Manager
 	glimpses   *glimpse.Table
 	conflicts  *conflict.Table
-	returned   returned
 	grace      grace
 	narrowAt   time.Time // see narrowPace
 	locks      *locks.Table
@@ -354,7 +353,7 @@ func (l *loop) depose() {
 
 // clear makes all volatile tables empty.
 func (l *loop) clear() {
-	l.sessions, l.ordered, l.unreserved, l.returned = map[uint64]*session{}, nil, 0, returned{}
+	l.sessions, l.ordered, l.unreserved = map[uint64]*session{}, nil, 0
 	l.caps, l.glimpses = grants.New(grantHost{host{l}}), glimpse.New()
 	l.caps.SetBudget(l.cfg.Capabilities)
 	l.waits = wait.New(l.later)

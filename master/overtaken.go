@@ -47,46 +47,6 @@ func (o *outages) overtake(ino inode.Ino) {
 	o.overtaken[ino] = o.last()
 }
 
-// returned has, for an inode, the sessions that have come back without its W, until another session changes it. No
-// revocation makes that change wait for their operations.
-type returned map[inode.Ino][]*session
-
-func (r returned) add(ino inode.Ino, s *session) {
-	if !slices.Contains(r[ino], s) {
-		r[ino] = append(r[ino], s)
-	}
-}
-
-func (r returned) remove(ino inode.Ino, which func(*session) bool) {
-	if all, ok := r[ino]; ok {
-		if r[ino] = slices.DeleteFunc(all, which); len(r[ino]) == 0 {
-			delete(r, ino)
-		}
-	}
-}
-
-// logged takes note of a change that a session makes.
-func (r returned) logged(by *session, inos []inode.Ino) {
-	for _, ino := range inos {
-		r.remove(ino, func(s *session) bool {
-			if s != by {
-				s.outages.overtake(ino)
-			}
-			return s != by
-		})
-	}
-}
-
-// leave forgets a session that has ended.
-func (r returned) leave(s *session) {
-	if s.outages.last() == 0 {
-		return
-	}
-	for ino := range r {
-		r.remove(ino, func(other *session) bool { return other == s })
-	}
-}
-
 // noteOvertaken finds the inodes that an expired session has lost and that have changed since. It runs when the mount
 // returns, before any change of its own can be mistaken for another's.
 func (s *session) noteOvertaken(l *loop, claims []wire.Held) {
@@ -106,23 +66,7 @@ func (s *session) noteOvertaken(l *loop, claims []wire.Held) {
 	}
 }
 
-// noteLostW finds the inodes whose W a session that has once expired has claimed in vain.
-func (s *session) noteLostW(l *loop, claims []wire.Held) {
-	if s.outages.last() == 0 {
-		return
-	}
-	for _, h := range claims {
-		switch {
-		case h.Rights&^l.caps.Held(h.Ino, s.id)&inode.W == 0:
-		case l.conflicts.Logged(h.Ino) && l.conflicts.MarkedByOthers(h.Ino, s.id): // its ctime does not show that yet
-			s.outages.overtake(h.Ino)
-		default:
-			l.returned.add(h.Ino, s)
-		}
-	}
-}
-
-// isOvertaken reports whether another mount has changed an inode since the session expired. A leader that has not
+// isOvertaken reports whether another mount has changed an inode while the session was expired. A leader that has not
 // seen the mount return goes by the inode's ctime. made is when the mount queued its operation.
 func (s *session) isOvertaken(l *loop, ino inode.Ino, made int64) bool {
 	changed, o := l.attr(ino).Ctime, s.inherited
@@ -148,13 +92,13 @@ func (c *change) checkOvertaken() error {
 	}
 	var made int64
 	var meant, found inode.Ino
-	changed := false
+	changed, removes := false, false
 	switch st := c.loop.st; m := c.q.m.(type) {
 	case *wire.Remove:
-		made, meant = m.Time, m.Ino
+		made, meant, removes = m.Time, m.Ino, true
 		found, _ = st.Lookup(m.Parent, m.Name)
 	case *wire.Rename:
-		made, meant = m.Time, m.Ino
+		made, meant, removes = m.Time, m.Ino, true
 		found, _ = st.Lookup(m.NewParent, m.NewName)
 		moved, _ := st.Lookup(m.Parent, m.Name) // the request does not say which inode it means
 		changed = c.s.isOvertaken(c.loop, moved, made) || c.s.isOvertaken(c.loop, m.Parent, made) &&
@@ -171,7 +115,10 @@ func (c *change) checkOvertaken() error {
 		return nil
 	}
 	a := c.loop.attr(found)
-	written := a.Kind == inode.File && min(a.Mtime, a.Ctime) > expired
+	// With R the times are the mount's own, or it has lost R and got it again. noteOvertaken has seen the latter, except
+	// for a file that the mount has removed, and so does not claim.
+	own := !removes && c.loop.caps.Held(found, c.s.id)&inode.R != 0
+	written := a.Kind == inode.File && min(a.Mtime, a.Ctime) > expired && !own
 	if changed || found != 0 && (found != meant || written || c.s.isOvertaken(c.loop, found, made)) {
 		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
 	}

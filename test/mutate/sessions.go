@@ -31,8 +31,10 @@ var sessionMutations = []aimed{
 		scenario("TestMountLearnsOfALostLock")},
 	{mutation{"reconnect-done-early", "the master may forget the outcome of a change that will be sent again", resending,
 		"c.OnceOf().Done = m.doneSeq", "c.OnceOf().Done = m.lastSeq - 1"}, credentials},
-	{mutation{"overtaken-after-return", "an old chmod undoes one that another mount has made after the return", "master/change.go",
-		"	l.returned.logged(c.s, c.claim.Marked())\n", ""}, named("./master", "TestOvertakenBeforeTheOperationArrives")},
+	{mutation{"overtaken-by-itself", "a mount's own change of a file has its queued operations refused", "master/overtaken.go",
+		"> expired && !own", "> expired && (true || own)"}, named("./master", "TestNotOvertaken")},
+	{mutation{"overtaken-looked-at", "an old removal deletes a written file at which its mount has looked since", "master/overtaken.go",
+		"own := !removes &&", "own := (true || removes) &&"}, named("./master", "TestOvertakenInTwoOutages")},
 	{mutation{"overtaken-outage-before", "an old removal deletes what was written in the outage before the last", "master/overtaken.go",
 		"return o.expiries[i]", "return o.last()"}, named("./master", "TestOvertakenInTwoOutages")},
 }
