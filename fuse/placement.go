@@ -14,13 +14,12 @@ import (
 // RWF_NOAPPEND of the call, and the offset of an append is the kernel's size. While that is right the offset tells all.
 // So /proc is asked only:
 //
-//   - with O_APPEND, if the offset is not where the kernel would append;
+//   - with O_APPEND, if the offset is not the size of the file;
 //   - for the first write after another mount may have changed the size;
 //   - for later ones, if their offset can come from the kernel's size, and the file may have another size;
 //   - for every write, once the handle was seen with one of those flags.
 type placement struct {
 	mu      sync.Mutex // held while /proc is asked, since the answer counts for the other parts of that call
-	lag     int64      // of the kernel's size behind the file's, at the last append
 	top     int64      // the greatest end of a WRITE in this epoch; the kernel's size is no less, or right
 	changes uint32     // of the file's epoch, as last seen
 	first   bool       // no write of this epoch has succeeded
@@ -29,11 +28,11 @@ type placement struct {
 	submits bool // it has had the flags in io_submit(2), where they cannot always be read
 }
 
-// wrote notes that n bytes of a WRITE for off have gone to at.
-func (p *placement) wrote(off, at int64, n uint32) {
+// wrote notes that n bytes of a WRITE for off have been written.
+func (p *placement) wrote(off int64, n uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.first, p.lag, p.top = false, at-off, max(p.top, off+int64(n))
+	p.first, p.top = false, max(p.top, off+int64(n))
 }
 
 // doubts reports whether a WRITE's offset and flags may mislead. mu is held.
@@ -47,7 +46,7 @@ func (p *placement) doubts(h *handle, in *gofuse.WriteIn, appends bool) bool {
 	}
 	size, shared := h.file.KnownSize()
 	if appends {
-		return shared || off != size && off != size-p.lag
+		return shared || off != size
 	}
 	low, high := h.open.LockedSize()
 	if off < low || off > high && !isDirect(in) { // the parts of a direct write come in any order

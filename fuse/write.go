@@ -66,7 +66,7 @@ func (f *fileSystem) placeAndWrite(
 		at, written, err = f.appendPart(ctx, h, in, data, w)
 	}
 	if written > 0 {
-		h.placement.wrote(int64(in.Offset), at, written)
+		h.placement.wrote(int64(in.Offset), written)
 	}
 	return at, written, abi.StatusOf(err)
 }

@@ -20,6 +20,8 @@ var beliefMutations = []aimed{
 		"	if at < 0 {", "	if true {"}, onMounts("^TestAppendsStayWhole$")},
 	{mutation{"belief-append-flags", "RWF_APPEND writes at the kernel's size", "fuse/placement.go",
 		"return !appends, 0", "return appends, 0"}, onMounts("^TestAppendsByFlag$")},
+	{mutation{"belief-noappend-at-old-end", "RWF_NOAPPEND appends if the kernel's size is outdated", "fuse/placement.go",
+		"return shared || off != size\n", "return shared || off > size\n"}, onMounts("^TestAppendsByFlag$")},
 	{mutation{"belief-size-under-lock", "a granted lock leaves the kernel its old size", "fuse/ops_lock.go",
 		"		f.catchUp(ctx, h.Ino, &in.InHeader)\n", ""}, onMounts("^TestTwoMounts$/LockSetsTheSize")},
 	{mutation{"belief-mode-beside-writer", "the kernel discards a new mode beside a writer", "fuse/internal/isize/isize.go",

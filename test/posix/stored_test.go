@@ -2,6 +2,7 @@ package posix_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -177,6 +178,20 @@ func TestAppendsByFlag(t *testing.T) {
 		_, err := a.Do(r, calls.Args{N: 4096, Data: []byte(head)})
 		must(t, err)
 		wantText(t, b.Path, head+old)
+	})
+	t.Run("NoAppendAtTheOldEnd", func(t *testing.T) {
+		a, b := p.at("lagging")
+		write(t, a, "")
+		f := open(t, a, os.O_WRONLY|os.O_APPEND)
+		must(t, appendText(b, "bbbb", os.O_APPEND))
+		_, err := f.WriteString("a") // this kernel's size is now 1
+		must(t, err)
+		_, err = unix.Pwritev2(int(f.Fd()), [][]byte{[]byte("!")}, 1, unix.RWF_NOAPPEND)
+		if errors.Is(err, unix.EOPNOTSUPP) {
+			t.Skip("RWF_NOAPPEND needs Linux 6.9")
+		}
+		must(t, err)
+		wantText(t, b, "b!bba")
 	})
 	t.Run("AfterWritesAtTheOldEnd", func(t *testing.T) {
 		a, b := p.at("followed")

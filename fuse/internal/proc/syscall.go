@@ -4,7 +4,6 @@ package proc
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,13 +33,25 @@ func OnlyLooks(thread uint32) bool { return looks(SyscallOf(thread)) }
 // for a thread that sleeps, and on a busy machine one that has made a request may need a while to get that far.
 func SyscallOf(thread uint32) string {
 	for pause := 50 * time.Microsecond; pause < procPatience; pause *= 2 {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
+		text := syscallLine(thread)
 		if !bytes.HasPrefix(text, []byte("running")) {
 			return string(text)
 		}
 		time.Sleep(pause)
 	}
 	return ""
+}
+
+// syscallLine reads /proc/PID/syscall with fewer system calls than os.ReadFile: each append to a shared log pays for it.
+func syscallLine(thread uint32) []byte {
+	fd, err := unix.Open(fmt.Sprintf("/proc/%d/syscall", thread), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(fd)
+	line := make([]byte, 256) // nine numbers
+	n, _ := unix.Read(fd, line)
+	return line[:max(n, 0)]
 }
 
 // ParseCall takes a line of /proc/PID/syscall apart: the number of the call, its

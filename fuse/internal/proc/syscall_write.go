@@ -47,7 +47,7 @@ const runsMost = 10 * time.Millisecond
 func sleepingCall(thread uint32) string {
 	var first time.Duration
 	for pause := 10 * time.Microsecond; pause < procPatience; pause += pause / 2 {
-		if text := readOf(thread, "syscall"); !bytes.HasPrefix(text, []byte("running")) {
+		if text := syscallLine(thread); !bytes.HasPrefix(text, []byte("running")) {
 			return string(text)
 		}
 		ran, _ := RunTime(thread)
