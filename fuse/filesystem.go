@@ -52,7 +52,8 @@ type fileSystem struct {
 	log     *slog.Logger
 	ctx     context.Context
 
-	replaceable bool // another process can go on from Config.State
+	replaceable bool  // another process can go on from Config.State
+	resumedAt   int64 // by the master's clock; 0: this is the mount's first process
 
 	direct     bool        // all handles go around the page cache
 	mapsDirect bool        // the kernel maps files that go around its page cache; set by INIT

@@ -29,8 +29,14 @@ import (
 func (f *fileSystem) told(h *gofuse.InHeader, a *inode.Attr) {
 	open := f.inodes.Get(a.Ino) != nil
 	if !a.Ino.ReadOnly() && (open || !removedFile(a)) { // other nodes than the inode's own are read-only
-		f.copies.Told(a, rights.Answer{Open: open, Taken: h.Opcode == abi.OpSetAttr}, time.Now)
+		f.copies.Told(a, rights.Answer{Open: open, Taken: h.Opcode == abi.OpSetAttr, Busy: f.inheritedBusy(a)}, time.Now)
 	}
+}
+
+// inheritedBusy reports whether the kernel may have an inode from an earlier process, and is likely to discard an answer.
+// To doubt all such inodes would slow every call down after a reload.
+func (f *fileSystem) inheritedBusy(a *inode.Attr) bool {
+	return f.resumedAt != 0 && a.Btime < f.resumedAt && f.client.Now().Sub(time.Unix(0, a.Ctime)) < lately
 }
 
 // refreshRights gives the kernel a new mode or owner of a file that is not open. Beside a writer on another mount a

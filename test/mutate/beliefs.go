@@ -14,6 +14,8 @@ var beliefMutations = []aimed{
 		"	f.writeStoresByName(ctx, from, in.Pid)\n", ""}, onMounts("^TestNameFollowsMappedStores$")},
 	{mutation{"belief-rights", "the kernel's old mode and owner grant access", "fuse/internal/rights/recheck.go",
 		"	if refusal == nil {", "	if true {"}, onMounts("^TestCurrentRights$")},
+	{mutation{"belief-rights-inherited", "a successor trusts the mode that the kernel has from before", "fuse/internal/rights/copies.go",
+		"(how.Open || how.Busy)", "how.Open"}, named("./fuse/internal/rights", "TestDoubtAboutABusyInode")},
 	{mutation{"belief-append-torn", "another mount appends between the parts of an append", "internal/fileproto/recall.go",
 		"if !f.splits(&msg.Items[i]) {", "if true {"}, onMounts("^TestAppendsStayWhole$")},
 	{mutation{"belief-append-shuffled", "the parts of an asynchronous append race", "fuse/internal/transport/order.go",

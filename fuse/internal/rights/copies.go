@@ -63,6 +63,7 @@ func (c *Copies) lock(ino inode.Ino) *shard {
 type Answer struct {
 	Open  bool // the inode is an open file
 	Taken bool // the kernel discards no answer of this kind
+	Busy  bool // the inode is older than this process, and keeps changing
 }
 
 // Told notes an answer.
@@ -76,7 +77,7 @@ func (c *Copies) Told(a *inode.Attr, how Answer, now func() time.Time) {
 	s.last[a.Ino] = copyOf(a)
 	switch d := s.doubts[a.Ino]; {
 	case how.Taken:
-	case known && last != copyOf(a), !known && how.Open: // in the second case an earlier process has answered
+	case known && last != copyOf(a), !known && (how.Open || how.Busy): // an earlier process may have answered
 		if d == nil {
 			d = new(doubt)
 			s.doubts[a.Ino] = d

@@ -81,6 +81,16 @@ func TestDoubts(t *testing.T) {
 	}
 }
 
+func TestDoubtAboutABusyInode(t *testing.T) {
+	var quiet, busy Copies
+	quiet.Told(file(0o644), Answer{}, time.Now)
+	quiet.Told(file(0o644), Answer{Busy: true}, time.Now) // the kernel has taken the first
+	busy.Told(file(0o644), Answer{Busy: true}, time.Now)
+	if quiet.Doubted(7) || !busy.NeedsRefresh(7) {
+		t.Errorf("the quiet one is doubted: %v; the busy one is refreshed: %v", quiet.Doubted(7), busy.NeedsRefresh(7))
+	}
+}
+
 func TestOneRefreshForEachChange(t *testing.T) {
 	var c Copies
 	old, changed := &inode.Attr{Ino: 2, Mode: 0o644}, &inode.Attr{Ino: 2, Mode: 0o600}
