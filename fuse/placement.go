@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"slices"
 	"sync"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -72,9 +73,10 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 	}
 	writes, locked := proc.WritesOf(in.Pid)
 	p.hidden = p.hidden || len(writes) == 0 && !locked
+	// The thread of an asynchronous write may have gone on to another call, and an io_submit(2) may have other writes.
+	sure := !isDirect(in) && !slices.ContainsFunc(writes, func(w proc.Write) bool { return w.Flags&opposite == 0 })
 	for _, w := range writes {
-		// The thread of an asynchronous write may have gone on to another call.
-		if w.Flags&opposite != 0 && (!isDirect(in) || w.Has(uint64(h.Ino), data[0])) {
+		if w.Flags&opposite != 0 && (sure || w.Has(uint64(h.Ino), data[0])) {
 			p.flagged, p.submits = true, p.submits || w.Submitted
 			return !appends, 0, nil
 		}

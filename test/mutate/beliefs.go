@@ -24,6 +24,8 @@ var beliefMutations = []aimed{
 		"return !appends, 0", "return appends, 0"}, onMounts("^TestAppendsByFlag$")},
 	{mutation{"belief-noappend-at-old-end", "RWF_NOAPPEND appends if the kernel's size is outdated", "fuse/placement.go",
 		"return shared || off != size\n", "return shared || off > size\n"}, onMounts("^TestAppendsByFlag$")},
+	{mutation{"belief-flag-of-neighbour", "a write takes RWF_APPEND from another one of its io_submit", "fuse/placement.go",
+		"return w.Flags&opposite == 0 })", "return false })"}, onMounts("^TestAppendsByFlag$")},
 	{mutation{"belief-size-under-lock", "a granted lock leaves the kernel its old size", "fuse/ops_lock.go",
 		"		f.catchUp(ctx, h.Ino, &in.InHeader)\n", ""}, onMounts("^TestTwoMounts$/LockSetsTheSize")},
 	{mutation{"belief-mode-beside-writer", "the kernel discards a new mode beside a writer", "fuse/internal/isize/isize.go",

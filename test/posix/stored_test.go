@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -167,6 +168,36 @@ func TestAppendsStayWhole(t *testing.T) {
 	})
 }
 
+// iocb is the kernel's struct on a little-endian machine.
+type iocb struct {
+	_         uint64
+	_, flags  uint32
+	opcode, _ uint16
+	fd        uint32
+	buffer    *byte
+	size, off int64
+	_         [2]uint64
+}
+
+// submit writes "a", "b" and so on with one io_submit(2), and waits for them.
+func submit(t *testing.T, writes ...iocb) {
+	t.Helper()
+	var context uintptr
+	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, 8, uintptr(unsafe.Pointer(&context)), 0); errno != 0 {
+		t.Skip("io_setup: ", errno)
+	}
+	defer func() { _, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, context, 0, 0) }() // it waits
+	var list []*iocb
+	for i, w := range writes {
+		w.opcode, w.buffer, w.size = 1, new(byte('a'+i)), 1 // IOCB_CMD_PWRITE
+		list = append(list, &w)
+	}
+	n, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, context, uintptr(len(list)), uintptr(unsafe.Pointer(&list[0])))
+	if int(n) != len(list) {
+		t.Fatalf("io_submit has taken %d writes: %v", n, errno)
+	}
+}
+
 // A WRITE lacks the flags of pwritev2(2).
 func TestAppendsByFlag(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
@@ -192,6 +223,18 @@ func TestAppendsByFlag(t *testing.T) {
 		}
 		must(t, err)
 		wantText(t, b, "b!bba")
+	})
+	t.Run("BesideAnotherWriteOfTheBatch", func(t *testing.T) {
+		a, b := p.at("batch")
+		write(t, a, "0123")
+		f, log := open(t, a, os.O_RDWR), open(t, filepath.Join(t.TempDir(), "log"), os.O_WRONLY|os.O_CREATE)
+		must(t, appendText(b, "bb", os.O_APPEND))
+		submit(t, iocb{fd: uint32(f.Fd()), off: 1}, iocb{fd: uint32(log.Fd()), flags: unix.RWF_APPEND})
+		wantText(t, b, "0a23bb")
+		submit(t, iocb{fd: uint32(f.Fd())}, iocb{fd: uint32(f.Fd())}, iocb{fd: uint32(log.Fd()), flags: unix.RWF_APPEND})
+		must(t, appendText(b, "b", os.O_APPEND))
+		submit(t, iocb{fd: uint32(f.Fd()), off: 2}, iocb{fd: uint32(f.Fd()), flags: unix.RWF_APPEND})
+		wantText(t, b, "baa3bbbb")
 	})
 	t.Run("AfterWritesAtTheOldEnd", func(t *testing.T) {
 		a, b := p.at("followed")

@@ -104,11 +104,15 @@ func submitted(thread uint32, at, count uint64) (writes []Write, locked bool) {
 	const iocbSize, pwrite, pwritev = 64, 1, 8
 	order := binary.NativeEndian
 	pointers, locked := memoryOf(thread, span(at, 8*count))
+	if pointers == nil {
+		return nil, locked
+	}
+	var spans []unix.RemoteIovec
 	for p := range slices.Chunk(pointers, 8) {
-		var b []byte
-		if b, locked = memoryOf(thread, span(order.Uint64(p), iocbSize)); b == nil {
-			break
-		}
+		spans = append(spans, span(order.Uint64(p), iocbSize))
+	}
+	iocbs, locked := memoryOf(thread, spans...)
+	for b := range slices.Chunk(iocbs, iocbSize) {
 		if op := order.Uint16(b[16:]); op == pwrite || op == pwritev {
 			writes = append(writes, Write{
 				Flags: uint32(order.Uint64(b[8:]) >> 32), thread: thread, fd: order.Uint32(b[20:]),
