@@ -115,8 +115,8 @@ func (c *change) checkOvertaken() error {
 		return nil
 	}
 	a := c.loop.attr(found)
-	// With R the times are the mount's own, or it has lost R and got it again. noteOvertaken has seen the latter, except
-	// for a file that the mount has removed, and so does not claim.
+	// With R the times are the mount's own, or it has lost R and got it again. noteOvertaken has seen a change from the
+	// outage, except of a file that the mount has removed, and so does not claim.
 	own := !removes && c.loop.caps.Held(found, c.s.id)&inode.R != 0
 	written := a.Kind == inode.File && min(a.Mtime, a.Ctime) > expired && !own
 	if changed || found != 0 && (found != meant || written || c.s.isOvertaken(c.loop, found, made)) {
