@@ -71,3 +71,19 @@ func TestReloadDuringCopyUp(t *testing.T) {
 		t.Errorf("%v: %q", err, text)
 	}
 }
+
+// Overlayfs acts with the rights of its mounter, also for a root without capabilities. A successor must not take that
+// for an outdated mode.
+func TestOverlayAfterReload(t *testing.T) {
+	m := rig.Start(t, rig.Options{Servers: 1}).MountWith(t, rig.MountOptions{Program: program(t)})
+	cmd := exec.Command("unshare", "-m", "sh", "-ec", `
+		mkdir merged lower empty "$0/upper" "$0/work"
+		touch lower/1 lower/2 lower/3
+		mount -t overlay o -o lowerdir=lower:empty merged || exit 0
+		umount merged
+		mount -t overlay o -o "lowerdir=lower,upperdir=$0/upper,workdir=$0/work" merged
+		"$1" mount --reload "$0"
+		for f in merged/*; do setpriv --bounding-set=-all --inh-caps=-all sh -ec "echo more >>$f; rm $f"; done`, m.Dir, program(t))
+	cmd.Dir, cmd.Stderr = t.TempDir(), t.Output()
+	must(t, cmd.Run())
+}
