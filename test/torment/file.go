@@ -244,7 +244,7 @@ func (f *file) holes(on int) error {
 
 // settle has stores on another mount written, before a mount is asked for the file out of turn.
 func (f *file) settle(on int) error {
-	if loose := f.plan.Loose(); loose >= 0 && loose != on {
+	if loose := f.history.Loose(); loose >= 0 && loose != on {
 		return f.do(model.Step{Op: model.Fsync, On: loose})
 	}
 	return nil

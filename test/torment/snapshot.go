@@ -41,7 +41,7 @@ func (a *arena) snapshot(c *testbed.Cluster, on int) error {
 // frozen compares a file in a snapshot, unless a kernel has stores that its mount does not know of.
 func (f *file) frozen(on int, path string) error {
 	info, err := os.Stat(path)
-	if f.plan.Loose() >= 0 || f.over {
+	if f.history.Loose() >= 0 || f.over {
 		return nil
 	}
 	if err != nil {

@@ -51,6 +51,9 @@ func (h *History) MayLose(on int) bool { return h.unsynced[on] }
 // Stored says whether a mount has unsynced stores into a mapping.
 func (h *History) Stored(on int) bool { return h.stored[on] }
 
+// Loose is the mount with stores that another one need not see yet, or -1.
+func (h *History) Loose() int { return slices.Index(h.stored, true) }
+
 // Sizes are the least and the greatest that the file may have after the death of a mount's process.
 func (h *History) Sizes() (least, most int64) {
 	least, most = h.now.size, h.now.size

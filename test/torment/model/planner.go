@@ -126,9 +126,6 @@ func (p *Planner) rest() {
 	p.do(Step{Op: Pause, Pause: time.Duration(200+p.rnd.IntN(500)) * time.Millisecond})
 }
 
-// Loose is the mount with stores that another one need not see yet, or -1.
-func (p *Planner) Loose() int { return p.loose }
-
 // Over says whether the file has lived long enough. Most live briefly: some faults show only when little else has happened.
 func (p *Planner) Over() bool { return p.life <= 0 && len(p.queue) == 0 }
 
