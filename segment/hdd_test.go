@@ -307,6 +307,20 @@ func TestCleanerReadsRuns(t *testing.T) {
 	p.get(2, 0, 6000)
 }
 
+// What counts as needed and is never taken would leave the cleaner no room for its next run.
+func TestSharedExtentsAreNeededOnce(t *testing.T) {
+	g := new(segment)
+	of := func(from, to uint32) span { return span{g: g, from: from, to: to, needed: int(to - from)} }
+	for want, spans := range map[int][]span{
+		8192:  {of(0, 4096), of(8192, 12288), of(0, 4096), of(8192, 12288), of(0, 4096)},
+		12288: {of(0, 8192), of(4096, 12288)},
+	} {
+		if runs, _ := join(spans, 4096, 1<<20); len(runs) != 1 || runs[0].needed != want {
+			t.Errorf("%d runs, of whose first %d bytes are needed; want one with %d", len(runs), runs[0].needed, want)
+		}
+	}
+}
+
 func TestBusyIsNotSlow(t *testing.T) {
 	now, second := time.Now(), iosched.Nanos(time.Second)
 	h := health{enter: slowAfter, moved: now}

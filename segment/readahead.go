@@ -124,10 +124,14 @@ func (p span) wholeBlocks() span {
 // join sorts spans by place, and makes whole blocks of them, as few as gaps of so many bytes allow and none longer than most.
 func join(spans []span, gap, most uint32) (joined []span, bytes int) {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Or(cmp.Compare(a.g.n, b.g.n), cmp.Compare(a.from, b.from)) })
-	for _, p := range spans {
+	for i, p := range spans {
+		if i > 0 && p == spans[i-1] { // clones share extents, which are needed once
+			continue
+		}
 		p.from, p.to = p.from&^edgeMask, (p.to+edgeMask)&^edgeMask
 		if n := len(joined) - 1; n >= 0 && joined[n].g == p.g && p.from <= joined[n].to+gap && p.to-joined[n].from <= most {
-			joined[n].to, joined[n].needed = max(joined[n].to, p.to), joined[n].needed+p.needed
+			joined[n].to = max(joined[n].to, p.to)
+			joined[n].needed = min(joined[n].needed+p.needed, int(joined[n].to-joined[n].from))
 		} else {
 			joined = append(joined, p)
 		}
