@@ -81,8 +81,8 @@ func (v *view) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
 	a, list, ok := v.Tree.Permissions(ino)
 	if v.copies != nil {
 		copies, more := v.copies.possible(ino)
-		// Overlayfs lends its mounter's capabilities to root or an owner who has none. Either could change the mode.
-		more = more && v.who.Uid != 0 && v.who.Uid != a.Uid
+		// Overlayfs lends its mounter's capabilities to an owner who has none. He could change the mode anyway.
+		more = more && v.who.Uid != a.Uid
 		if v.unknown, v.further = v.unknown || more, v.further || v.nth+1 < len(copies); len(copies) > 0 {
 			c := copies[min(v.nth, len(copies)-1)]
 			a.Mode, a.Uid, a.Gid = c.Mode, c.Uid, c.Gid

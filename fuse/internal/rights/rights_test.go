@@ -53,6 +53,15 @@ func TestRecheck(t *testing.T) {
 	}
 }
 
+func TestRecheckOfAnUnknownCopy(t *testing.T) {
+	for uid, allowed := range map[uint32]bool{0: false, 1: true, 2: false} { // 1 is the owner; nobody has a capability
+		err := new(Copies).Recheck(Caller{uid, 2, &proc.Creds{}}, oneFile{}, func(j *permit.Judge) error { return j.May(j.Inode(7), inode.MayRead) })
+		if (err == nil) != allowed {
+			t.Errorf("user %d: %v", uid, err)
+		}
+	}
+}
+
 func TestDoubts(t *testing.T) {
 	var copies Copies
 	var now time.Time
