@@ -192,8 +192,9 @@ func submit(t *testing.T, writes ...iocb) {
 		w.opcode, w.buffer, w.size = 1, new(byte('a'+i)), 1 // IOCB_CMD_PWRITE
 		list = append(list, &w)
 	}
+	list = append(list, nil) // the kernel stops there, and takes the others
 	n, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, context, uintptr(len(list)), uintptr(unsafe.Pointer(&list[0])))
-	if int(n) != len(list) {
+	if int(n) != len(writes) {
 		t.Fatalf("io_submit has taken %d writes: %v", n, errno)
 	}
 }

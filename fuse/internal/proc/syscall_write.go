@@ -111,8 +111,8 @@ func submitted(thread uint32, at, count uint64) (writes []Write, locked bool) {
 	for p := range slices.Chunk(pointers, 8) {
 		spans = append(spans, span(order.Uint64(p), iocbSize))
 	}
-	iocbs, locked := memoryOf(thread, spans...)
-	for b := range slices.Chunk(iocbs, iocbSize) {
+	iocbs, locked := leadingMemoryOf(thread, spans) // the kernel, too, takes those before a bad pointer
+	for b := range slices.Chunk(iocbs[:len(iocbs)/iocbSize*iocbSize], iocbSize) {
 		if op := order.Uint16(b[16:]); op == pwrite || op == pwritev {
 			writes = append(writes, Write{
 				Flags: uint32(order.Uint64(b[8:]) >> 32), thread: thread, fd: order.Uint32(b[20:]),
@@ -140,6 +140,15 @@ const memoryPatience = 200 * time.Millisecond
 
 // memoryOf reads the memory of a thread: all that is asked for, or nothing.
 func memoryOf(thread uint32, spans ...unix.RemoteIovec) (_ []byte, locked bool) {
+	memory, locked := leadingMemoryOf(thread, spans)
+	if uint64(len(memory)) < lengthOf(spans) {
+		return nil, locked
+	}
+	return memory, false
+}
+
+// leadingMemoryOf reads it up to the first byte that is not mapped.
+func leadingMemoryOf(thread uint32, spans []unix.RemoteIovec) (_ []byte, locked bool) {
 	var memory []byte
 	reader, done := make(chan uint32, 1), make(chan struct{})
 	go func() {
@@ -164,10 +173,8 @@ func readMemory(thread uint32, spans []unix.RemoteIovec) []byte {
 	}
 	to := []unix.Iovec{{Base: &b[0]}}
 	to[0].SetLen(len(b))
-	if n, _ := unix.ProcessVMReadv(int(thread), to, spans, 0); n != len(b) {
-		return nil
-	}
-	return b
+	n, _ := unix.ProcessVMReadv(int(thread), to, spans, 0)
+	return b[:max(n, 0)]
 }
 
 func (w Write) buffers() (spans []unix.RemoteIovec) {
