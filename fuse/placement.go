@@ -24,7 +24,6 @@ type placement struct {
 	top     int64      // the greatest end of a WRITE in this epoch; the kernel's size is no less, or right
 	changes uint32     // of the file's epoch, as last seen
 	first   bool       // no write of this epoch has succeeded
-	hidden  bool       // /proc has not shown a write of this epoch
 	flagged bool
 	submits bool // it has had the flags in io_submit(2), where they cannot always be read
 }
@@ -42,7 +41,7 @@ func (p *placement) doubts(h *handle, in *gofuse.WriteIn, appends bool) bool {
 	switch {
 	case p.flagged, p.first:
 		return true
-	case !appends && (p.changes == 0 || p.hidden || off < p.top):
+	case !appends && (p.changes == 0 || off < p.top):
 		return false
 	}
 	size, shared := h.file.KnownSize()
@@ -66,13 +65,12 @@ func (p *placement) appends(h *handle, in *gofuse.WriteIn, data [][]byte) (appen
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if epoch = h.file.Epoch(); epoch-1 != p.changes {
-		p.changes, p.first, p.top, p.hidden = epoch-1, true, 0, false
+		p.changes, p.first, p.top = epoch-1, true, 0
 	}
 	if !p.doubts(h, in, appends) {
 		return appends, epoch, nil
 	}
 	writes, locked := proc.WritesOf(in.Pid)
-	p.hidden = p.hidden || len(writes) == 0 && !locked
 	// The thread of an asynchronous write may have gone on to another call, and an io_submit(2) may have other writes.
 	sure := !isDirect(in) && !slices.ContainsFunc(writes, func(w proc.Write) bool { return w.Flags&opposite == 0 })
 	for _, w := range writes {

@@ -237,6 +237,16 @@ func TestAppendsByFlag(t *testing.T) {
 		submit(t, iocb{fd: uint32(f.Fd()), off: 2}, iocb{fd: uint32(f.Fd()), flags: unix.RWF_APPEND})
 		wantText(t, b, "baa3bbbb")
 	})
+	eachCall(t, p, "^write/io_uring/O_RDWR$", func(t *testing.T, r *calls.Row, a, b *calls.File) { // which /proc does not show
+		fd, err := a.Fd()
+		must(t, err)
+		must(t, appendText(b.Path, "bbbb", os.O_APPEND))
+		_, err = a.Do(r, calls.Args{N: 1, Data: []byte("a")})
+		must(t, err)
+		_, err = unix.Pwritev2(fd, [][]byte{[]byte("!")}, 0, unix.RWF_APPEND)
+		must(t, err)
+		wantText(t, b.Path, "abbb!")
+	})
 	t.Run("AfterWritesAtTheOldEnd", func(t *testing.T) {
 		a, b := p.at("followed")
 		write(t, a, "a")
