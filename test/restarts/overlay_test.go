@@ -79,11 +79,15 @@ func TestOverlayAfterReload(t *testing.T) {
 	cmd := exec.Command("unshare", "-m", "sh", "-ec", `
 		mkdir merged lower empty "$0/upper" "$0/work"
 		touch lower/1 lower/2 lower/3
-		mount -t overlay o -o lowerdir=lower:empty merged || exit 0
+		mount -t overlay o -o lowerdir=lower:empty merged || exit 77
 		umount merged
 		mount -t overlay o -o "lowerdir=lower,upperdir=$0/upper,workdir=$0/work" merged
 		"$1" mount --reload "$0"
 		for f in merged/*; do setpriv --bounding-set=-all --inh-caps=-all sh -ec "echo more >>$f; rm $f"; done`, m.Dir, program(t))
 	cmd.Dir, cmd.Stderr = t.TempDir(), t.Output()
-	must(t, cmd.Run())
+	err := cmd.Run()
+	if cmd.ProcessState.ExitCode() == 77 {
+		t.Skip("no overlayfs")
+	}
+	must(t, err)
 }

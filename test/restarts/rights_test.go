@@ -31,7 +31,10 @@ func TestRightsAcrossReloads(t *testing.T) {
 		name := fmt.Sprint(other, "/", i)
 		must(t, os.WriteFile(name, nil, 0o600))
 		busy.Go(func() {
-			for !over.Load() && unix.Setxattr(name, "user.a", nil, 0) == nil {
+			for !over.Load() && !t.Failed() {
+				if err := unix.Setxattr(name, "user.a", nil, 0); err != nil {
+					t.Error(err)
+				}
 			}
 		})
 	}
