@@ -3,7 +3,7 @@
 # v1.2.0-rc1, 1.2.0+5.gCOMMIT five commits later, and without any tag NEXT~gitTIME.gCOMMIT.
 # Uncommitted changes add .dirty; arguments are pathspecs for the files that count.
 set -euo pipefail
-next=0.6.0 # the first heading of CHANGELOG.md
+next=0.7.0 # the first heading of CHANGELOG.md
 cd "$(dirname "$0")/.."
 if ! commit=$(git rev-parse --short=7 HEAD 2>/dev/null); then
   echo "$next~git0.unknown"

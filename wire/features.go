@@ -61,6 +61,7 @@ const (
 
 	Release5 // what came with 0.5.0
 	Release6 // what came with 0.6.0
+	Release7 // what came with 0.7.0
 
 	endOfFeatures
 )

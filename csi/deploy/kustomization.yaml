@@ -6,7 +6,7 @@ resources: [driver.yaml, rbac.yaml, controller.yaml, node.yaml, mounter.yaml]
 images:
   - name: varve-csi
     newName: registry.example.com/varve-csi # yours
-    newTag: 0.6.0
+    newTag: 0.7.0
 configMapGenerator:
   - name: varve-csi
     literals:

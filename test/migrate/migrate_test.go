@@ -46,7 +46,11 @@ func testMigration(t *testing.T, seed uint64) {
 	}
 	today := version{"today", build(t, testbed.Source), true}
 	first, second := released(t, "0.1.0", false), released(t, "0.2.0", true)
-	for _, old := range []version{first, second, released(t, "0.3.0", true), released(t, "0.4.0", true), released(t, "0.5.0", true)} {
+	releases := []version{first, second}
+	for _, name := range []string{"0.3.0", "0.4.0", "0.5.0", "0.6.0"} {
+		releases = append(releases, released(t, name, true))
+	}
+	for _, old := range releases {
 		t.Run(old.name, func(t *testing.T) {
 			base := &store{t: t, dir: t.TempDir(), rnd: rand.New(rand.NewPCG(seed, 0)), model: &model{map[chunk.ID]content{}, map[chunk.ID]content{}}}
 			for range 2 { // a stop writes a checkpoint; together they write more than the store holds, so that it cleans

@@ -21,6 +21,7 @@ const Source = "../.."
 // Releases are the commits of the released versions.
 var Releases = map[string]string{
 	"0.1.0": "79757e4", "0.2.0": "ff58a91", "0.3.0": "55a8a8e7", "0.4.0": "3b9d5c80", "0.5.0": "867e974a",
+	"0.6.0": "2c9add49",
 }
 
 // ReleasesSince lists the releases whose programs a test runs: the last one, and in a long run all from first on.
