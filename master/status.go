@@ -2,6 +2,7 @@ package master
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"os"
 	"strconv"
@@ -90,6 +91,15 @@ func (l *loop) observeQuorum(log *journal.Status) report.Quorum {
 	return q
 }
 
+// observeStalled counts the files whose recovery waits for a chunkserver or disk, and returns the paths of the first.
+func (l *loop) observeStalled() (n int, paths []string) {
+	files := l.chunks.Recovery.Stalled()
+	for _, ino := range files[:min(len(files), report.MaxNamed)] {
+		paths = append(paths, fmt.Sprintf("%q (inode %d)", shortPath(l.st.PathOf(ino)), ino))
+	}
+	return len(files), paths
+}
+
 // observeCluster collects what only the leader knows.
 func (l *loop) observeCluster() *report.Leader {
 	m := l.chunks
@@ -106,6 +116,7 @@ func (l *loop) observeCluster() *report.Leader {
 	}
 	c.Rollback, c.TrashHeld = report.Rollback(m.Rollback.Evidence()), l.trash.ExpiresFrom()
 	c.Chunks.Unknown, c.Searching = m.Unknown.Count(), m.Adopter.Searching()
+	c.Stalled, c.StalledPaths = l.observeStalled()
 	c.ClockStep, c.Downtime = l.steps.Unconfirmed(), l.steps.Downtime()
 	c.MapFile.Name = l.cfg.TopologyFile
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()

@@ -42,6 +42,7 @@ type Lost struct {
 	known  bool  // the changelog has what its notes say
 	cut    bool  // an entry is on its way there that cuts the chunk off
 
+	stalled bool          // the copies that answer do not suffice
 	settled bool          // the writer's last words are in the changelog
 	tried   chunk.Version // to which copies were to be raised last
 
@@ -101,6 +102,26 @@ func (t *Table) Due(now int64) (due []*Lost) {
 	}
 	slices.SortFunc(due, func(a, b *Lost) int { return cmp.Compare(a.ID, b.ID) })
 	return due
+}
+
+// Stalled lists the chunks that wait for a chunkserver or disk, in order.
+func (t *Table) Stalled() (ids []chunk.ID) {
+	for id, r := range t.lost {
+		if r.stalled {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// Stalled tells whether the chunk waits for a chunkserver or disk.
+func (r *Lost) Stalled() bool { return r.stalled }
+
+// stall is PutOff for want of a copy.
+func (r *Lost) stall(now int64) {
+	r.stalled = true
+	r.PutOff(now)
 }
 
 // Busy tells whether something is under way.

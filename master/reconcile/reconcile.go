@@ -12,7 +12,8 @@
 //	      -> Compare -> Compared -> Equalize or EndLease       its copies are equal, its lease is over
 //	                             -> Abandon                    it has no copy, and is missing like any chunk at rest
 //
-// Where something is missing the chunk rests and is begun anew later.
+// While a chunkserver or disk is away that may have synced writes which the others lack, the chunk rests and is begun
+// anew. No time ends that: only its return, or the operator who forgets it.
 package reconcile
 
 import (
@@ -34,10 +35,13 @@ type Chunk struct {
 	Lost    bool          // see lostWrites
 	Behind  bool          // it lies behind the end of its file: nothing in it was acknowledged by fsync
 	Away    bool          // a chunkserver that was not asked may have a copy that the writer wrote to
-	Late    bool          // better copies were waited for long enough
+	Late    bool          // go on without the copies that are away, and lose what only they have. The master never does
 	Tried   chunk.Version // to which this master has had copies raised, without success; 0: none
 	Skip    chunk.Version // so many versions former masters may have given to copies that are away, see skipped
 	Coded   bool          // its copies are an overlay, and equal only if their holes are
+
+	OlderAway bool // see Facts
+	Unsynced  bool // one of Facts.Witnesses has a copy from before the lease
 }
 
 // What skipped leaves out: stride versions for each of the last strides masters.
@@ -78,16 +82,16 @@ func Choose(c Chunk, answers []digest) Step {
 	switch {
 	case best == nil && c.Fresh && (!missing && !c.Written || c.Behind):
 		return Step{Action: EndLease}
-	case best == nil && c.Leased && !missing && (c.Written || c.Late):
+	case best == nil && c.Leased && !missing && (c.Written || c.Late || !c.OlderAway):
 		return Step{Action: Abandon}
 	case best == nil:
 		return Step{}
-	case (best.Reply.Version < c.Version || !c.Leased) && missing && !c.Late:
+	case (best.Reply.Version < c.Version || !c.Leased) && missing && !c.Unsynced && !c.Late:
 		return Step{} // this copy may have missed writes that one has that is away
 	}
 	step := Step{
 		Action: Equalize, Best: best.Server, Version: best.Reply.Version, Next: c.next(best.Reply.Version, missing),
-		Doubt: best.Reply.Version < c.Version && missing,
+		Doubt: best.Reply.Version < c.Version && missing && !c.Unsynced,
 	}
 	for i := range answers {
 		if a := &answers[i]; same(a, best) && (!c.Coded || a.Reply.Runs == best.Reply.Runs) {

@@ -18,6 +18,7 @@ func TestChoose(t *testing.T) {
 	with := func(set func(*Chunk)) Chunk { c := known; set(&c); return c }
 	away := with(func(c *Chunk) { c.Away = true })
 	late := with(func(c *Chunk) { c.Away, c.Late = true, true })
+	older := with(func(c *Chunk) { c.OlderAway = true })
 	fresh := with(func(c *Chunk) { c.Fresh = true })
 	free := with(func(c *Chunk) { c.Leased = false })
 	coded := with(func(c *Chunk) { c.Coded = true })
@@ -48,11 +49,12 @@ func TestChoose(t *testing.T) {
 		{"an older one, all are here", known, []digest{copyOf(1, 4, 7, 1), none}, take(4, false, 1)},
 		{"an older one, another is away", away, []digest{copyOf(1, 4, 7, 1)}, wait},
 		{"an older one, another does not answer", known, []digest{copyOf(1, 4, 7, 1), mute}, wait},
-		{"an older one, for long", late, []digest{copyOf(1, 4, 7, 1)}, above(16, take(4, true, 1))},
-		{"too old", known, []digest{copyOf(1, 2, 7, 1)}, wait},
-		{"none", known, []digest{none}, wait},
-		{"none, for long", late, nil, wait},
-		{"none, for long, and none is away", with(func(c *Chunk) { c.Late = true }), []digest{none}, Step{Action: Abandon}},
+		{"an older one of a witness", with(func(c *Chunk) { c.Away, c.Unsynced = true, true }), []digest{copyOf(1, 4, 7, 1)}, above(16, take(4, false, 1))},
+		{"an older one, by order", late, []digest{copyOf(1, 4, 7, 1)}, above(16, take(4, true, 1))},
+		{"too old", older, []digest{copyOf(1, 2, 7, 1)}, wait},
+		{"none, and one from before the lease may be away", older, []digest{none}, wait},
+		{"none, by order", late, nil, wait},
+		{"none, and none is away", known, []digest{none}, Step{Action: Abandon}},
 		{"written, and lost", with(func(c *Chunk) { c.Fresh, c.Written = true, true }), []digest{none}, Step{Action: Abandon}},
 		{"never written", fresh, []digest{none}, drop},
 		{"perhaps written", fresh, []digest{none, mute}, wait},
@@ -60,7 +62,7 @@ func TestChoose(t *testing.T) {
 		{"committed, and behind the end", with(func(c *Chunk) { c.Away, c.Behind = true, true }), nil, wait},
 		{"to adopt", free, []digest{copyOf(1, 6, 7, 1), copyOf(2, 5, 9, 1)}, take(6, false, 1)},
 		{"to adopt, another is away", with(func(c *Chunk) { c.Leased, c.Away = false, true }), []digest{copyOf(1, 6, 7, 1)}, wait},
-		{"to adopt, for long", with(func(c *Chunk) { c.Leased, c.Away, c.Late = false, true, true }), []digest{copyOf(1, 6, 7, 1)}, above(17, take(6, false, 1))},
+		{"to adopt, by order", with(func(c *Chunk) { c.Leased, c.Away, c.Late = false, true, true }), []digest{copyOf(1, 6, 7, 1)}, above(17, take(6, false, 1))},
 		{"nothing to adopt", free, []digest{copyOf(1, 5, 7, 1)}, wait},
 	} {
 		got := Choose(c.chunk, c.answers)

@@ -18,9 +18,6 @@ import (
 //     it; where a copy comes back later, the file is corrected, and what mounts have cached of it is recalled;
 //   - whoever would change its size or time of writing waits, and is refused in the end. It would be undone.
 
-// lateTime is how long a copy that may have missed writes waits for better ones to come back, in ns.
-const lateTime = 120e9
-
 // Facts are what is known when a step is chosen.
 type Facts struct {
 	Now     int64
@@ -36,6 +33,11 @@ type Facts struct {
 
 	SetLost   bool // all of Set are lost for good, so none can say that it was never written
 	Reassigns bool // all masters can pass a lease to the master
+	OlderAway bool // a chunkserver or disk is away that may have a copy from before the lease
+
+	// Witnesses are the members of Set that still have all that they have acknowledged. An fsync waits for the whole
+	// set, so one of them that has nothing of the lease proves that nothing was synced under it.
+	Witnesses []chunk.Server
 }
 
 // Action is what a step consists of. When it is done, a method of Lost chooses the next one.
@@ -103,7 +105,7 @@ func (r *Lost) Heard(f *Facts) Step {
 // Noted decides what Notes are worth.
 func (r *Lost) Noted(f *Facts) Step {
 	if !r.enoughNotes(f) {
-		r.PutOff(f.Now)
+		r.stall(f.Now)
 		return Step{}
 	}
 	note := r.newestNote(f)
@@ -122,7 +124,7 @@ func (r *Lost) Noted(f *Facts) Step {
 
 // Peeked is the note of a lease that goes on, by the answers of f.Up, and whether these are enough to tell.
 func Peeked(f *Facts, notes []Answer[wire.NoteReply]) (note wire.Note, enough bool) {
-	r := Lost{Notes: notes, asked: f.Up, since: f.Now}
+	r := Lost{Notes: notes, asked: f.Up}
 	return r.newestNote(f), r.enoughNotes(f) && !r.lostNotes(f)
 }
 
@@ -138,7 +140,7 @@ func (r *Lost) newestNote(f *Facts) (note wire.Note) {
 
 // enoughNotes tells whether no fsync can have been answered of which the notes say nothing.
 func (r *Lost) enoughNotes(f *Facts) bool {
-	silent, outdated, usable := 0, 0, false
+	silent, outdated := 0, 0
 	for i := range r.Notes {
 		a := &r.Notes[i]
 		code := status.CodeOf(a.Err)
@@ -150,17 +152,16 @@ func (r *Lost) enoughNotes(f *Facts) bool {
 			silent++
 		case code == status.OK && a.Reply.Version == 0:
 			outdated++
-		case slices.Contains(f.Set, a.Server):
-			return true // one of those that an fsync waits for has nothing of this lease
+		case slices.Contains(f.Witnesses, a.Server), old && slices.Contains(f.Set, a.Server):
+			return true
 		}
-		usable = usable || old || code == status.OK && a.Reply.Version >= f.Chunk.Min || code == status.Corrupt
 	}
 	if len(f.Set) > 0 {
 		silent += len(without(f.Set, r.asked))
 	} else {
 		silent += max(r.away, f.Away) // one that has told its copies since was not asked
 	}
-	return silent == 0 || len(f.Set) == 0 && silent+outdated < leastNoted(&f.Chunk) || usable && r.late(f)
+	return silent == 0 || len(f.Set) == 0 && silent+outdated < leastNoted(&f.Chunk)
 }
 
 // lostNotes tells whether all copies with the newest note may have lost it.
@@ -177,9 +178,6 @@ func leastNoted(c *state.ChunkInfo) int {
 	}
 	return class.Of(c.Goal).Quorum(wire.NoteReplicas)
 }
-
-// late tells whether better copies were waited for long enough.
-func (r *Lost) late(f *Facts) bool { return f.Now-r.since >= lateTime }
 
 // NoteLogged goes on when the changelog has what the notes say.
 func (r *Lost) NoteLogged(f *Facts) Step {
@@ -210,18 +208,26 @@ func (r *Lost) compare(f *Facts) Step {
 func (r *Lost) Compared(f *Facts) Step {
 	step := Choose(Chunk{
 		Version: f.Chunk.Version, Min: f.Chunk.Min, Leased: f.Chunk.Lease != 0, Fresh: f.Chunk.Fresh,
-		Behind: uint64(f.Chunk.Index)*chunk.Size >= f.Size, Away: r.copiesAway(f), Late: r.late(f),
+		Behind: uint64(f.Chunk.Index)*chunk.Size >= f.Size, Away: r.copiesAway(f), OlderAway: f.OlderAway,
 		Tried: max(r.tried, f.Tried), Skip: skipped(len(f.Set) > 0, f.Epoch), Coded: f.Chunk.Coded,
-		Written: r.Written || f.SetLost,
-		Lost:    lostWrites(f, r.Digests, func(d *wire.DigestReply) chunk.Version { return d.Version }) > 0,
+		Written: r.Written || f.SetLost, Unsynced: r.unsynced(f),
+		Lost: lostWrites(f, r.Digests, func(d *wire.DigestReply) chunk.Version { return d.Version }) > 0,
 	}, r.Digests)
 	switch step.Action {
 	case Rest:
-		r.PutOff(f.Now)
+		r.stall(f.Now)
 	case Equalize:
-		r.tried = step.Next
+		r.tried, r.stalled = step.Next, false
 	}
 	return step
+}
+
+// unsynced tells whether the Digests prove that nothing was synced under the lease.
+func (r *Lost) unsynced(f *Facts) bool {
+	return slices.ContainsFunc(r.Digests, func(a digest) bool {
+		older := a.Err == nil && a.Reply.Version >= f.Chunk.Min && a.Reply.Version < f.Chunk.Version
+		return older && slices.Contains(f.Witnesses, a.Server)
+	})
 }
 
 // copiesAway tells whether a copy that the writer wrote to may be on a server

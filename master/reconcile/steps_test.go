@@ -15,7 +15,7 @@ import (
 // leased is a chunk of file 7 that has two copies, both in the set of the dead writer.
 func leased(id chunk.ID, index uint32) *Facts {
 	info := state.ChunkInfo{ChunkSlot: state.ChunkSlot{ID: id, Index: index, Version: 5, Min: 4, Lease: 3}, Ino: 7, Goal: 2}
-	return &Facts{Chunk: info, Size: 10, Mtime: 100, Up: []chunk.Server{1, 2}, Set: []chunk.Server{1, 2}}
+	return &Facts{Chunk: info, Size: 10, Mtime: 100, Up: []chunk.Server{1, 2}, Set: []chunk.Server{1, 2}, Witnesses: []chunk.Server{1, 2}}
 }
 
 // noted is a copy at version 5 with a note.
@@ -93,12 +93,15 @@ func TestNotesThatSuffice(t *testing.T) {
 		{"the set is not known, and one says nothing", func(f *Facts) { f.Set = nil }, []Answer[wire.NoteReply]{answer(1, 4, nil), answer(2, 0, status.Closed)}, true},
 		{"the same, after a copy was dropped", func(f *Facts) { f.Set, f.Chunk.Min = nil, 5 }, []Answer[wire.NoteReply]{answer(1, 4, nil), answer(2, 0, status.Closed)}, false},
 		{"the set is not known, and two are away", func(f *Facts) { f.Set, f.Away = nil, 2 }, []Answer[wire.NoteReply]{answer(1, 4, nil)}, false},
-		{"the same, for long", func(f *Facts) { f.Set, f.Away, f.Now = nil, 2, lateTime }, []Answer[wire.NoteReply]{answer(1, 4, nil)}, true},
-		{"for long, but there is no copy to go on from", func(f *Facts) { f.Set, f.Away, f.Now = nil, 2, lateTime }, []Answer[wire.NoteReply]{answer(1, 3, nil)}, false},
+		{"the same, for long", func(f *Facts) { f.Set, f.Away, f.Now = nil, 2, 1e18 }, []Answer[wire.NoteReply]{answer(1, 4, nil)}, false},
+		{"a member may have lost its copy", func(f *Facts) { f.Witnesses = nil }, []Answer[wire.NoteReply]{answer(1, 0, status.NoChunk), answer(2, 0, status.Timeout)}, false},
 	} {
 		f := leased(1, 0)
 		if c.change != nil {
 			c.change(f)
+		}
+		if f.Set == nil {
+			f.Witnesses = nil
 		}
 		r := New().Add(1, 7, 0)
 		r.Heard(f)
@@ -262,7 +265,7 @@ func TestOutdatedCopies(t *testing.T) {
 	} {
 		f, r := leased(1, 1), New().Add(1, 7, 0) // behind the end of the file
 		if f.Chunk.Fresh = c.versions[1] != 4; c.unknown {
-			f.Set = nil
+			f.Set, f.Witnesses = nil, nil
 		}
 		for i, v := range c.versions {
 			var err error

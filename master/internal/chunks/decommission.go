@@ -39,8 +39,8 @@ func (d *Decommission) ForgetServer(args *wire.ForgetArgs, done func(*wire.Forge
 			err = d.stopped(s) // it may have come back meanwhile
 		}
 		if err == nil && atStake > 0 && !args.Force {
-			err = status.Errorf(status.Busy, "%d chunks have no copy on a server that is connected and may have one on "+
-				"chunkserver %v (%s); start it again, or wait until all others are connected; with --force they are "+
+			err = status.Errorf(status.Busy, "%d chunks have no current copy on a server that is connected and may have one "+
+				"on chunkserver %v (%s); start it again, or wait until all others are connected; with --force they are "+
 				"given up until it comes back", atStake, s.ID, s.Addr)
 		}
 		if err != nil {
@@ -67,9 +67,9 @@ func (d *Decommission) stopped(s state.ServerInfo) error {
 	return nil
 }
 
-// countAtStake counts the chunks that cannot be read now and that no other chunkserver is known to have. It scans all
-// chunks, since placement's own count of missing ones lags behind the loss of a chunkserver.
-// What was drained has none of them.
+// countAtStake counts the chunks that cannot be read now and that no other chunkserver is known to have, with
+// their last synced writes. It scans all chunks, since placement's own count of missing ones lags behind the loss
+// of a chunkserver. What was drained has none of them.
 func (d *Decommission) countAtStake(part placement.Part, done func(n uint64, err error)) {
 	id := part.Server
 	if d.servers.drained[id] || d.drains.record(part).Drained {
@@ -86,7 +86,7 @@ func (d *Decommission) countAtStake(part placement.Part, done func(n uint64, err
 		if c.Part || c.Reserved {
 			return
 		}
-		atStake := !c.Bare && !safe(c.ID)
+		atStake := !c.Bare && !safe(c.ID) || d.recovery.awaits(c.ID, id)
 		if c.Coded {
 			t, _ := d.stripes().Of(c.ID)
 			atStake = atStake || len(slices.DeleteFunc(t.List(), safe)) > int(t.M)

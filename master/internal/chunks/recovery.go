@@ -42,6 +42,28 @@ func (r *Recovery) Len() int { return r.table.Len() }
 // Has reports whether a chunk is in recovery. Its writer can neither use its lease nor end it.
 func (r *Recovery) Has(id chunk.ID) bool { return r.table.Get(id) != nil }
 
+// Stalled lists the files with a chunk whose recovery waits for a chunkserver or disk, in order.
+func (r *Recovery) Stalled() (files []inode.Ino) {
+	for _, id := range r.table.Stalled() {
+		if c, ok := r.host.State().Chunk(id); ok {
+			files = append(files, c.Ino)
+		}
+	}
+	slices.Sort(files)
+	return slices.Compact(files)
+}
+
+// awaits reports whether the recovery of a chunk waits for synced writes that a chunkserver may have.
+func (r *Recovery) awaits(id chunk.ID, s chunk.Server) bool {
+	if lost := r.table.Get(id); lost == nil || !lost.Stalled() {
+		return false
+	}
+	if absence, ok := state.AbsenceOf(r.host.State(), s); ok && !slices.Contains(absence.Leases, id) {
+		return false
+	}
+	return leaseSet(r.replicas.plan.LeaseSet(id)).mayHave(s)
+}
+
 // Start begins to recover a chunk, unless that is under way.
 func (r *Recovery) Start(id chunk.ID) { r.start(id) }
 
@@ -150,12 +172,22 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id],
 		Missing: away.mayHold(&info) || lacking > 0, Away: away.count(&info) + lacking,
 		Reassigns: r.host.MastersHave(wire.Reassignment), SetLost: r.replicas.plan.Healing().SetLost(id),
+		OlderAway: info.Min < info.Version && (r.servers.Missing() || r.disks.Away() > 0), Witnesses: r.witnesses(id),
 	}
 	if !info.Fresh && info.Min < info.Version && len(f.Up) == 0 && r.servers.Missing() {
 		f.Missing = true // one that was absent for the whole lease may have the copy from before it
 	}
 	slices.Sort(f.Up)
 	return f, true
+}
+
+// witnesses lists the members of a lease's set that cannot have lost writes. Placement does not take one for valid that
+// has come back without the version of the lease, since its disk may have been replaced or set back.
+func (r *Recovery) witnesses(id chunk.ID) []chunk.Server {
+	valid := r.replicas.Valid(id)
+	return slices.DeleteFunc(r.replicas.plan.LeaseSet(id), func(s chunk.Server) bool {
+		return !slices.Contains(valid, s) || slices.ContainsFunc(r.disks.table.Of(s), func(d inventory.Disk) bool { return d.Away() })
+	})
 }
 
 // step carries out the step that next decides, unless the recovery is over.
@@ -200,10 +232,6 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 			r.step(lost, lost.Compared)
 		})
 	case reconcile.Equalize:
-		if step.Doubt {
-			r.log.Error("a dead writer's chunk is taken from a copy that may have missed its last writes; "+
-				"better ones did not come back", "chunk", lost.ID, "inode", f.Chunk.Ino, "server", step.Best)
-		}
 		r.orders.raise(lost.ID, step.Servers, step.Version, step.Version, step.Next, func(answers acks) {
 			if good := reconcile.Good(answers); len(good) > 0 {
 				r.markDamaged(lost)
@@ -254,13 +282,12 @@ func (r *Recovery) unwritten(lost *reconcile.Lost) bool {
 	if !c.Coded || !c.Fresh || c.Version != 1 || r.versions.ahead(c.ID) || r.mayBeReplaced(c.ID) {
 		return false
 	}
-	set, valid, witness := r.replicas.plan.LeaseSet(c.ID), r.replicas.Valid(c.ID), false
+	witnesses, witness := r.witnesses(c.ID), false
 	for _, a := range lost.Digests {
 		if status.CodeOf(a.Err) != status.NoChunk {
 			return false
 		}
-		lacks := slices.ContainsFunc(r.disks.table.Of(a.Server), func(d inventory.Disk) bool { return d.Away() })
-		witness = witness || !lacks && slices.Contains(set, a.Server) && slices.Contains(valid, a.Server)
+		witness = witness || slices.Contains(witnesses, a.Server)
 	}
 	return witness
 }

@@ -21,10 +21,7 @@ func (f *findings) missing() {
 	case l.Searching:
 		p.Remedy = "Wait: the master was recovered, and searches the unknown chunks for them."
 	case len(away) > 0:
-		if len(away) > maxNamed {
-			away = append(away[:maxNamed], fmt.Sprintf("%d more", len(away)-maxNamed))
-		}
-		p.Text += " Away: " + strings.Join(away, ", ") + "."
+		p.Text += " Away: " + firstOf(away, len(away)) + "."
 		p.Remedy = "Bring back the chunkservers and disks that are away: they may have them. The command lists the files."
 	case len(l.Rollback.Diverged) > 0 || len(f.setBackDisks()) > 0:
 		p.Remedy = "See the problem above first. The command lists the files."
@@ -35,8 +32,17 @@ func (f *findings) missing() {
 	f.add(p)
 }
 
-// maxNamed is how many chunkservers and disks one problem names.
-const maxNamed = 6
+// MaxNamed is how many chunkservers, disks or files one problem names.
+const MaxNamed = 6
+
+// firstOf joins the first of so many names, and counts the others.
+func firstOf(names []string, all int) string {
+	names = names[:min(len(names), MaxNamed)]
+	if all > len(names) {
+		return fmt.Sprintf("%s, %d more", strings.Join(names, ", "), all-len(names))
+	}
+	return strings.Join(names, ", ")
+}
 
 // away names the chunkservers and disks that may have copies and do not serve.
 func (l *Leader) away() (names []string) {

@@ -47,3 +47,20 @@ func TestPassesByItselfOnlyIfItDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestFilesThatWaitAreNamed(t *testing.T) {
+	in := healthy()
+	in.Leader.Recovering, in.Leader.Stalled, in.Leader.StalledPaths = 4, 3, []string{"/a", "/b"}
+	in.Leader.Servers[0].State = "down"
+	var found string
+	for _, p := range Status(in).Advice {
+		if p.Kind == "files-wait" {
+			found = p.Text + " " + p.Remedy
+		}
+	}
+	for _, want := range []string{"/a, /b, 1 more", "chunkserver a:9422", "server forget"} {
+		if !strings.Contains(found, want) {
+			t.Errorf("%q lacks %q", found, want)
+		}
+	}
+}

@@ -31,8 +31,8 @@ func (f *findings) repairPause() {
 	if why == "" || len(away) == 0 { // the last ones are reporting their copies
 		return
 	}
-	if more := len(away) - maxNamed; more > 0 {
-		away = append(away[:maxNamed], fmt.Sprintf("and %d more", more))
+	if more := len(away) - MaxNamed; more > 0 {
+		away = append(away[:MaxNamed], fmt.Sprintf("and %d more", more))
 	}
 	f.add(wire.Problem{
 		Kind: "repair-paused", Level: wire.LevelRisk,

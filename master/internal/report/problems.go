@@ -98,12 +98,27 @@ func (f *findings) leader() {
 			Remedy: passes,
 		})
 	}
-	if n := l.Recovering; n > 0 {
+	f.reconciling()
+}
+
+// reconciling reports the leases of dead writers, and names the files that wait for a chunkserver or disk.
+func (f *findings) reconciling() {
+	l := f.Leader
+	switch away := l.away(); {
+	case l.Stalled > 0 && len(away) > 0:
+		f.add(wire.Problem{
+			Kind: "files-wait", Level: wire.LevelRisk,
+			Text: fmt.Sprintf("%d files wait for copies that may have their last synced writes: %s. Away: %s.",
+				l.Stalled, firstOf(l.StalledPaths, l.Stalled), firstOf(away, len(away))),
+			Remedy: "Bring back the chunkservers and disks that are away. If one is lost for good, run varve server forget " +
+				"or varve disk forget with --force: the files go on from the other copies, without what only it had.",
+		})
+	case l.Recovering > 0:
 		p := wire.Problem{
 			Kind: "reconciling", Level: wire.LevelNote, Remedy: passes,
-			Text: fmt.Sprintf("%d chunks of writers that are gone are being reconciled.", n),
+			Text: fmt.Sprintf("%d chunks of writers that are gone are being reconciled.", l.Recovering),
 		}
-		if len(l.away()) > 0 {
+		if len(away) > 0 {
 			p.Remedy = "Some may wait until the chunkservers and disks that are away are back, or forgotten."
 		}
 		f.add(p)

@@ -69,6 +69,9 @@ type Leader struct {
 	Delayed    bool   // repair waits for a chunkserver that has just gone
 	Recovering int    // chunks of dead writers that are being reconciled
 
+	Stalled      int      // files with such a chunk that waits for a chunkserver or disk
+	StalledPaths []string // of the first MaxNamed
+
 	RepairPause string // why repair leaves the remaining space to writes; "": it does not
 
 	Overcounted   bool  // the counts of chunks may still have copies of a chunkserver that has gone
