@@ -300,3 +300,38 @@ func TestDiskOnAnotherHost(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// TestLayoutCallsOnlyLostChunksLost: a reader gives such a chunk up at once.
+func TestLayoutCallsOnlyLostChunksLost(t *testing.T) {
+	m, servers := oneCopy(t, testConfig(t, t.TempDir()))
+	s, a := servers[0], newMount(t, m).keepAlive()
+	ino, loc := a.createAlone("f")
+	write(servers, loc, "x")
+	a.finish(ino, loc, 1)
+	want := func(when string, gone, lost bool) {
+		t.Helper()
+		var got wire.LayoutReply
+		if a.must(&wire.Layout{Ino: ino, Count: 1}, &got); got.Chunks[0].Gone != gone || got.Chunks[0].Lost != lost {
+			t.Errorf("%s: %+v", when, got.Chunks[0])
+		}
+	}
+	s.restartWith(m, wire.Disk{Path: "/d", ID: 1, Failed: true, Opening: true})
+	want("while its disk is being opened", true, false)
+	s.restartWith(m, wire.Disk{Path: "/d", ID: 1, Failed: true})
+	want("while its disk has failed", true, false)
+	s.restartWith(m, otherDisk("/e"))
+	want("while its disk is missing", true, false)
+	s.restartWith(m, wire.Disk{Path: "/d", ID: 1}, otherDisk("/e"))
+	want("when its disk is back without it", true, true)
+
+	refuse := func(f func(wire.Message) error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.fail = f
+	}
+	refuse(func(wire.Message) error { return status.Busy })
+	want("while its chunkserver does not report", true, false)
+	refuse(nil)
+	s.wrote(loc, "x")
+	want("with a copy that was not reported yet", false, false)
+}

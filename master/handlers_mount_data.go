@@ -149,12 +149,18 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 	locs := l.chunks.Replicas.Locate(mount, m.Ino, m.First, count)
 	readable := len(locs) == 0
 	for i := range locs {
-		if locs[i].Gone && !locs[i].Bare && len(locs[i].Replicas) == 0 && !q.polled { // the reader may give up at once
-			if q.polled = l.chunks.Leases.AwaitReports(locs[i].Chunk, waitingRequest{l, q}.Retry); q.polled {
-				return
-			}
+		loc, leases := &locs[i], l.chunks.Leases
+		lost := loc.Index == m.First && leases.SeemsLost(loc) // the others are located only in advance
+		if !q.polled && (lost || leases.MayHaveUnknownCopies(loc)) {
+			q.polled = true
+			leases.AwaitReports(func(all bool) {
+				q.heard = all
+				waitingRequest{l, q}.Retry()
+			})
+			return
 		}
-		readable = readable || chunks.PartlyReadable(&locs[i])
+		loc.Lost = lost && q.heard
+		readable = readable || chunks.PartlyReadable(loc)
 	}
 	if !readable && l.chunks.Servers.Await(waitingRequest{l, q}) {
 		return

@@ -33,6 +33,8 @@ type request struct {
 	repaid int64
 	// polled: the chunkservers were asked for news of copies.
 	polled bool
+	// heard: all of them have answered.
+	heard bool
 	// looks has what writers have said of the files that it shows.
 	looks looks
 	// patience is when to give up waiting for chunkservers; zero: it has not waited.

@@ -132,6 +132,9 @@ type ChunkLoc struct {
 	Bare   bool
 	// Codable says of a Fresh lease that the mount may code the chunk itself: see NewParts.
 	Codable bool
+	// Lost says of a chunk that is Gone that waiting for it is of no use: no disk is away either, and every chunkserver has
+	// reported its copies since the request arrived.
+	Lost bool
 }
 
 func (l *ChunkLoc) Fields(c *codec.Codec) {
@@ -153,6 +156,9 @@ func (l *ChunkLoc) Fields(c *codec.Codec) {
 		codec.Optional(c, &l.Stripe)
 		c.Bool(&l.Bare)
 		c.Bool(&l.Codable)
+	}
+	if has(c, Release7) {
+		c.Bool(&l.Lost)
 	}
 }
 

@@ -45,6 +45,46 @@ func TestUnitsOfALostStripe(t *testing.T) {
 	eventually(t, "no block is left", func() bool { return c.r.cache.size() == 0 })
 }
 
+// TestLostChunk: reads and maps fail without a pause, but not on a location from the cache, nor while a disk is away.
+func TestLostChunk(t *testing.T) {
+	data := random(blockSize)
+	r, f := newTestReader(t, func(cfg *Config) { cfg.NoShort, cfg.Timeout = true, 0 }, startServer(t, data))
+	whole, gone := f.loc, f.loc
+	gone.Replicas, gone.Gone = nil, true
+	lost := gone
+	lost.Lost = true
+	for name, try := range map[string]func() error{
+		"read": func() error {
+			p, err := r.fetch(bg, f, route{}, 0, 0, 1)
+			p.free()
+			return err
+		},
+		"map": func() error {
+			_, err := r.Filled(bg, f, 0)
+			return err
+		},
+	} {
+		for _, c := range []struct {
+			answers []wire.ChunkLoc
+			want    status.Code
+		}{
+			{[]wire.ChunkLoc{lost, lost}, status.IO},
+			{[]wire.ChunkLoc{gone, gone, lost}, status.IO},
+			{[]wire.ChunkLoc{lost, whole}, status.OK},
+			{[]wire.ChunkLoc{gone, gone, gone, whole}, status.OK},
+		} {
+			asked := 0
+			f.next = func() wire.ChunkLoc {
+				asked++
+				return c.answers[min(asked, len(c.answers))-1]
+			}
+			if err := try(); status.CodeOf(err) != c.want || asked != len(c.answers) {
+				t.Errorf("%s: %v after %d locations, want %v after %d", name, err, asked, c.want, len(c.answers))
+			}
+		}
+	}
+}
+
 // TestCopiesWithBadBlocks: only a block that all copies lack is lost.
 func TestCopiesWithBadBlocks(t *testing.T) {
 	t.Parallel()

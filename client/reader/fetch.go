@@ -93,12 +93,18 @@ func (r *Reader) fetch(ctx context.Context, f File, via route, index, off, m uin
 		case readplan.Lost(&loc) && loc.Stripe != nil && off%stripe.Unit+m > stripe.Unit:
 			late = failed.Chunk != 0 // the kernel may have read ahead into a lost part, and then asks for less
 		case readplan.Lost(&loc):
-			late = late || r.now()-began > layout.GoneFor
+			late = late || r.hopeless(&loc, failed.Chunk != 0, began)
 		}
 		if failed = loc; late || r.ctx.Err() != nil {
 			return piece{}, r.giveUp(f, &loc, off, err)
 		}
 	}
+}
+
+// hopeless reports whether a read that began at some time gives up a chunk without copies. The master's word that it is
+// lost counts only in a location that was asked for again: the first may have lain in the cache for long.
+func (r *Reader) hopeless(loc *wire.ChunkLoc, again bool, began int64) bool {
+	return again && loc.Lost || r.now()-began > layout.GoneFor
 }
 
 // misplaced tells the owner of a file that a location, or its token, did not serve.

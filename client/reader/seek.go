@@ -6,7 +6,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -105,8 +104,7 @@ func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range
 		}
 		next.after(err)
 		r.misplaced(f, loc, m.token, err)
-		waited := r.now() - began
-		late := waited > r.patience() || waited > layout.GoneFor && readplan.Lost(&loc)
+		late := r.now()-began > r.patience() || readplan.Lost(&loc) && r.hopeless(&loc, again, began)
 		if late || loc.Stripe != nil && widthOf(&loc) == 0 || r.ctx.Err() != nil {
 			return nil, loc, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)
 		}

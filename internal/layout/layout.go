@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// GoneFor is how long readers keep trying a chunk that has no replica left, in nanoseconds.
+// GoneFor is how long readers keep trying a chunk that is Gone but not Lost, in nanoseconds: its disk may come back.
 const GoneFor = 30e9
 
 // Writer is the write-back state of the same file.

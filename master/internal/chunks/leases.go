@@ -31,9 +31,9 @@ type Leases struct {
 	audits     *Audits
 	renumberer *renumberer
 
-	inheritedEnds int      // how many leases of earlier leaders have ended
-	polledEnds    int      // how many had when the last complete poll began
-	awaitingPoll  []func() // not empty while a poll is in flight
+	inheritedEnds int              // how many leases of earlier leaders have ended
+	polledEnds    int              // how many had when the last complete poll began
+	awaitingPoll  []func(all bool) // not empty while a poll is in flight
 }
 
 // Existing counts the chunks that a file has in a range.
@@ -355,34 +355,6 @@ func (l *Leases) Ended(ended []state.LeaseEnd) {
 			l.audits.comparer.leaseEnded(e.Chunk)
 		}
 	}
-}
-
-// AwaitReports reports whether a chunk may have unknown copies, made under the lease of an earlier leader. If so, it
-// calls done when the chunkservers have reported their new copies.
-func (l *Leases) AwaitReports(id chunk.ID, done func()) bool {
-	k, _ := l.host.State().Chunk(id)
-	inherited := k.Lease != 0 && len(l.replicas.plan.LeaseSet(id)) == 0
-	if !inherited && l.polledEnds == l.inheritedEnds {
-		return false
-	}
-	if l.awaitingPoll = append(l.awaitingPoll, done); len(l.awaitingPoll) == 1 {
-		l.host.Later(l.poll)
-	}
-	return true
-}
-
-// poll serves all who wait now. Those who come meanwhile share the next one, since this one may miss their copies.
-func (l *Leases) poll() {
-	served, ends := l.awaitingPoll, l.inheritedEnds
-	l.orders.poll(func() {
-		l.polledEnds = ends
-		if l.awaitingPoll = l.awaitingPoll[len(served):]; len(l.awaitingPoll) > 0 {
-			l.host.Later(l.poll)
-		}
-		for _, done := range served {
-			done()
-		}
-	})
 }
 
 // ObsoleteNotes answers a chunkserver that asks which notes it may drop, or which copies it may finalize: only those

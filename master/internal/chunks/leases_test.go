@@ -503,7 +503,8 @@ func TestAwaitReports(t *testing.T) {
 		t.Helper()
 		before, waiting := c.ordered(wire.KindLead), 0
 		for range 10 {
-			if c.Leases.AwaitReports(loc.Chunk, func() { waiting-- }) {
+			if c.Leases.MayHaveUnknownCopies(&wire.ChunkLoc{Chunk: loc.Chunk, Gone: true}) {
+				c.Leases.AwaitReports(func(bool) { waiting-- })
 				waiting++
 			}
 		}

@@ -113,12 +113,15 @@ func (o *orders) digest(id chunk.ID, on []chunk.Server, done func(digests)) {
 // Chunkservers report new copies within a heartbeat. The master knows of those that a mount creates under a lease all
 // the same, if it has granted the lease and so chosen the servers. Under the lease of an earlier master a copy may have
 // appeared of which it has not heard. So it polls before it compares the copies of such a chunk, or finds none.
-func (o *orders) poll(done func()) {
+func (o *orders) poll(done func()) { o.pollEach(func(acks) { done() }) }
+
+// pollEach is poll that passes on which chunkservers have answered.
+func (o *orders) pollEach(done func(acks)) {
 	var ready []chunk.Server
 	for _, s := range o.servers.sorted() {
 		if s.ready() {
 			ready = append(ready, s.id)
 		}
 	}
-	broadcast(o, ready, pollLimit, &wire.Lead{Epoch: o.host.Epoch()}, func(acks) { done() })
+	broadcast(o, ready, pollLimit, &wire.Lead{Epoch: o.host.Epoch()}, done)
 }

@@ -70,6 +70,7 @@ func (f *file) read(off uint64, p []byte) (err error) {
 func (f *file) fetch(index, off uint32, p []byte) error {
 	w := f.m.w
 	for began := w.Now; ; w.Sleep(w.Between(1*seed.Ms, 30*seed.Ms)) {
+		again := w.Now > began
 		loc, hole, err := f.locate(index)
 		if err != nil {
 			return err
@@ -86,7 +87,7 @@ func (f *file) fetch(index, off uint32, p []byte) error {
 			return nil
 		}
 		f.layout.Invalidate(loc)
-		if w.Now-began > 20_000*seed.Ms && (w.Calm || readplan.Lost(&loc)) {
+		if again && loc.Lost || w.Now-began > 20_000*seed.Ms && (w.Calm || readplan.Lost(&loc)) {
 			w.Failf("%s: file %d chunk %v cannot be read: %+v", f.m.host, f.ino, loc.Chunk, loc)
 		}
 	}
