@@ -113,6 +113,28 @@ func TestFlapping(t *testing.T) {
 	}
 }
 
+// An event that reports a loss is logged at once, however often its subject has flapped. So is a kind that is added later.
+func TestFlappingHidesNoLoss(t *testing.T) {
+	for loss, flap := range map[wire.EventKind][2]wire.EventKind{
+		wire.EventServerSSDLost: {wire.EventServerLost, wire.EventServerBack},
+		wire.EventDiskSetBack:   {wire.EventDiskFailed, wire.EventDiskBack},
+		"disk-of-a-new-kind":    {wire.EventDiskMissing, wire.EventDiskBack},
+	} {
+		f := newFixture(t)
+		for i := range 2 * burst {
+			f.record(flap[0], "a")
+			if i == burst {
+				f.record(loss, "a")
+			}
+			f.record(flap[1], "a")
+		}
+		f.pass(gather)
+		if log := f.log(); len(log) != burst+1 || log[burst].Kind != string(loss) {
+			t.Errorf("%s: the log has %+v", loss, log)
+		}
+	}
+}
+
 // What an operator has ordered is logged at once, however often, and behind what was held back.
 func TestOrders(t *testing.T) {
 	f := newFixture(t)

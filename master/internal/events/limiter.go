@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
 )
 
-// Of one topic and subject burst events are logged as they come, and then one in each interval.
+// Of one key burst events are logged as they come, and then one in each interval.
 const (
 	burst    = 10
 	interval = 5 * time.Minute
@@ -17,6 +18,22 @@ const (
 // limiter has a token bucket for each key that has had events lately. While a bucket is empty it holds the newest event
 // back, which counts those that it has replaced. So the log ends with the true state of a chunkserver that flaps.
 type limiter map[key]*bucket
+
+// bucketOf is the key under which events share tokens, and replace each other. Only those that name a state, which the
+// next one ends, share it with their topic. Any other kind has its own, so that no flapping hides a loss.
+func bucketOf(e *state.Event) key {
+	k := keyOf(e)
+	switch wire.EventKind(e.Kind) {
+	case wire.EventServerLost, wire.EventServerBack, wire.EventServerForgotten,
+		wire.EventDiskFailed, wire.EventDiskMissing, wire.EventDiskBack, wire.EventDiskForgotten,
+		wire.EventCheckFailed, wire.EventCheckPassed, wire.EventRepairPaused, wire.EventRepairResumed,
+		wire.EventMaintenanceBegun, wire.EventMaintenanceEnded,
+		wire.EventDrainBegun, wire.EventDrainEnded, wire.EventDrainCancelled:
+	default:
+		k.topic = e.Kind
+	}
+	return k
+}
 
 type bucket struct {
 	full time.Time // when it will have all its tokens again
@@ -35,7 +52,7 @@ func (b *bucket) take(now time.Time) bool {
 
 // admit returns e, or nothing if that is held back.
 func (l limiter) admit(now time.Time, e state.Event) []state.Event {
-	k := keyOf(&e)
+	k := bucketOf(&e)
 	if l[k] == nil {
 		l[k] = &bucket{}
 	}
@@ -51,7 +68,7 @@ func (l limiter) admit(now time.Time, e state.Event) []state.Event {
 
 // release returns what is held back under the key of e, without a token.
 func (l limiter) release(e *state.Event) []state.Event {
-	b := l[keyOf(e)]
+	b := l[bucketOf(e)]
 	if b == nil || b.held == nil {
 		return nil
 	}
