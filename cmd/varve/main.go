@@ -36,6 +36,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/salvage"
 	"github.com/varvefs/varve/cmd/varve/internal/snap"
 	"github.com/varvefs/varve/cmd/varve/internal/snapshot"
+	"github.com/varvefs/varve/cmd/varve/internal/ssdlogs"
 	"github.com/varvefs/varve/cmd/varve/internal/trash"
 	"github.com/varvefs/varve/cmd/varve/internal/up"
 )
@@ -120,7 +121,7 @@ func root() *cobra.Command {
 	group(c, "Watch it:",
 		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.EventsCommand())
 	group(c, "Servers and disks:",
-		operator.ServerCommand(), operator.DiskCommand(), operator.TopologyCommand(), operator.LimitsCommand())
+		operator.ServerCommand(), operator.DiskCommand(), ssdlogs.Command(), operator.TopologyCommand(), operator.LimitsCommand())
 	group(c, "Access:",
 		clients.Command(), clients.ExportsCommand(), clusterkey.Command(), operator.TLSCommand(), operator.EndSessionCommand())
 	group(c, "Files and directories:",

@@ -4,6 +4,7 @@ package offline
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -11,12 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/cmd/varve/internal/ssdlogs"
 	"github.com/varvefs/varve/master"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/past"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/segment"
+	"golang.org/x/sys/unix"
 )
 
 // InspectCommand is 'varve inspect'.
@@ -52,12 +55,10 @@ func InspectCommand() *cobra.Command {
 	index.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	index.Flags().StringVar(&one, "chunk", "", "print this chunk only")
 	log := &cobra.Command{
-		Use:   "wal FILE",
+		Use:   "wal FILE | SSD DISK",
 		Short: "print a write-ahead log that a crash has left on a chunkserver's SSD",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return segment.InspectWAL(args[0], c.OutOrStdout(), asJSON)
-		},
+		Args:  cobra.RangeArgs(1, 2),
+		RunE:  func(c *cobra.Command, args []string) error { return inspectWAL(c.OutOrStdout(), args, asJSON) },
 	}
 	log.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.AddCommand(seg, index, log, streamCommand(), mountCommand(), mooseFSCommand(),
@@ -99,6 +100,27 @@ func InspectCommand() *cobra.Command {
 			},
 		})
 	return c
+}
+
+// inspectWAL prints the log in a file, or that of a disk on an SSD. On a whole device the log has no path of its own.
+func inspectWAL(w io.Writer, args []string, asJSON bool) error {
+	if len(args) == 1 {
+		return segment.InspectWAL(args[0], w, asJSON)
+	}
+	data, err := ssdlogs.Read(args[0], args[1])
+	if err != nil {
+		return err
+	}
+	fd, err := unix.MemfdCreate("wal", unix.MFD_CLOEXEC)
+	if err != nil {
+		return fmt.Errorf("file in memory: %w", err)
+	}
+	f := os.NewFile(uintptr(fd), fmt.Sprint("/proc/self/fd/", fd))
+	defer f.Close()
+	if _, err := f.Write(data); err != nil {
+		return err
+	}
+	return segment.InspectWAL(f.Name(), w, asJSON)
 }
 
 // batchText is one entry of the changelog as text: a line for each operation.
