@@ -51,7 +51,7 @@ var rooms = map[string][]string{
 	"guard":               {},
 	"handover":            {},
 	"segment":             {"chunk", "status", "codec", "engine/...", "internal/blockcache", "internal/ssdcache", "internal/wal"},
-	"internal/wal":        {"chunk", "engine"},
+	"internal/wal":        {"chunk", "engine", "engine/raw"},
 	"master/offheap":      {},
 	"master/state":        {"chunk", "inode", "status", "codec", "master/offheap", "internal/access", "internal/class", "internal/stripe"},
 	"master/journal":      {"chunk", "status", "codec", "engine/...", "owner", "clock"},

@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/blockcache"
+	"github.com/varvefs/varve/internal/wal"
 
 	"github.com/varvefs/varve/link"
 )
@@ -85,6 +86,7 @@ type Config struct {
 
 	opening      func(dir string) // for tests: called before a store is opened
 	strangerTime time.Duration    // for which a connection lives whose credential shows no token; default 10 s
+	logFinder    *wal.Finder      // for tests: takes the place of the one that looks at the paths of SSDs
 	ssdDisk      engine.Disk      // for tests: takes the place of the directory SSD
 	ssdWait      time.Duration    // longest wait of Start for the SSD; default 15 s
 

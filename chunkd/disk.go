@@ -46,9 +46,11 @@ type disk struct {
 	audits     chan chan struct{} // see awaitAudit
 	finalizing sync.RWMutex       // keeps Auditor.Finalize and replica.ShowDoubts apart
 
-	// Of a stand-in: see discardSuspects.
+	// Of a disk that does not serve: see hold.
 	held   atomic.Pointer[disk]
 	onHold func() // may be nil
+
+	awaits *logWait // not nil: it is only a view of a disk that waits for its log
 
 	owner  owner
 	checks checks.Set
@@ -199,6 +201,9 @@ func (d *disk) state() wire.Disk {
 		}
 		w.Failed, w.Error = true, text[:min(len(text), 1024)]
 		w.Opening = text == errBeingOpened.Error()
+		if view := d.held.Load(); view != nil && view.awaits != nil {
+			w.ID, w.Awaits, w.Error = view.id, view.awaits.log, view.awaits.describe()
+		}
 		return w
 	}
 	if d.unlisted.Load() {

@@ -18,6 +18,7 @@
 //     share a budget.
 //   - comparer: does the same for package changes, for one request of a sender of snapshots.
 //   - intake: disks on their way to serving, at the start, after a reload, or when they are put back.
+//   - logWait: a disk that waits after a crash for the log on its SSD, or for the master's order to discard that.
 //   - fence: the locks around the fencing of package replica, and the persisted epoch.
 //   - guests: the mounts that have come with a credential instead of the cluster key, and which of them are revoked.
 //   - throttle: the limits of credentials, for which it pays the leader.

@@ -97,6 +97,7 @@ func (s *Server) duplicates(id chunk.ID, differs *disk) (list []duplicate) {
 		case best.disk == nil:
 			best, kept = duplicate{disk: d, served: true}, info
 		case info.Version > kept.Version || equal && s.isBroken(id) || ahead && d == differs,
+			equal && kept == replica.Info{}, // see MakeEmpty
 			equal && kept.Incomplete && !info.Incomplete, equal && best.disk.readOnly && !d.readOnly:
 			list = append(list, best)
 			best, kept = duplicate{disk: d}, info

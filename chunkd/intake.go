@@ -70,11 +70,14 @@ func (s *Server) takeIn(place, d *disk, err error, asked bool) error {
 		err = s.wanted(d)
 	}
 	if err == nil {
-		err = s.prepare(d)
+		err = s.prepare(place, d)
 	}
 	if err == nil {
 		defer place.held.Store(nil)
 		err = s.discardSuspects(place, d)
+	}
+	if err == nil {
+		err = s.adopt(d)
 	}
 	if err == nil {
 		if old := s.shelf.known.get().Disks[d.path]; old != 0 && old != d.id { // else a start after a crash would refuse it
@@ -89,7 +92,9 @@ func (s *Server) takeIn(place, d *disk, err error, asked bool) error {
 		return d.close() // the server stops, or the directory was taken out
 	}
 	_ = d.close()
-	if text := err.Error(); asked {
+	if text := err.Error(); errors.Is(err, errTakenOut) || s.ctx.Err() != nil {
+		s.log.Info("disk is closed before it has served", "dir", d.path, "err", err)
+	} else if asked {
 		s.log.Error("disk cannot be used", "dir", d.path, "err", err)
 		s.shelf.replace(place, s.standIn(place.path, place.id, err))
 	} else if old := place.refused.Swap(&text); old == nil || *old != text {
@@ -148,23 +153,31 @@ func (s *Server) cluster() string {
 	return s.shelf.cluster
 }
 
-// prepare opens the store of a disk, makes it this server's, and tells it the epoch that it has missed.
-func (s *Server) prepare(d *disk) error {
-	if err := d.openStore(&s.cfg, s.ssd, segment.Identity{Server: s.shelf.server, Cluster: s.cluster()}, len(s.shelf.all())); err != nil {
+// prepare opens the store of a disk that is to take a place, and tells it the epoch that it has missed.
+func (s *Server) prepare(place, d *disk) error {
+	id := segment.Identity{Server: s.shelf.server, Cluster: s.cluster()}
+	if err := d.openStore(&s.cfg, s.ssd, id, len(s.shelf.all()), s.logFinder(place, d)); err != nil {
 		return err
 	}
-	if from := d.store.Identity().Server; from != s.shelf.server {
-		// First: after a crash in between, the other server's list of disks must not pass for ours.
-		if err := d.eng.Remove(knownName); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if err := d.store.SetServer(s.shelf.server); err != nil {
-			return err
-		}
-		d.label.list = known{}
-		s.log.Warn("disk of another chunkserver is taken in with its chunks", "dir", d.path, "from", from, "chunks", d.store.Space().Chunks)
-	}
 	return d.store.SetEpoch(s.fence.Epoch())
+}
+
+// adopt makes a disk this server's. Until then it names the chunkserver under whose leases it was written.
+func (s *Server) adopt(d *disk) error {
+	from := d.store.Identity().Server
+	if from == s.shelf.server {
+		return nil
+	}
+	// First: after a crash in between, the other server's list of disks must not pass for ours.
+	if err := d.eng.Remove(knownName); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := d.store.SetServer(s.shelf.server); err != nil {
+		return err
+	}
+	d.label.list = known{}
+	s.log.Warn("disk of another chunkserver is taken in with its chunks", "dir", d.path, "from", from, "chunks", d.store.Space().Chunks)
+	return nil
 }
 
 // arrived does what is due when a disk has got its place. The masters hear of its copies when it has no duplicates.

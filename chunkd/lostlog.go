@@ -11,14 +11,13 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// A disk that has lost the log on its SSD counts as being opened until a leader has said which of its copies may lack
+// A disk whose log was discarded (logwait.go) counts as being opened until a leader has said which of its copies may lack
 // writes (replica.DiscardSuspects). Meanwhile it is held in its place: it only keeps the epoch and the mark, without which
 // the server could not register.
 
 var (
 	errNoLeader  = errors.New("no leader is connected")
 	errOldLeader = errors.New("the leader has 0.5.0 or an earlier version; upgrade the masters")
-	errOthers    = errors.New("other disks are being opened")
 )
 
 // discardSuspects returns when a disk that is to take a place may serve. Without any master nothing can be judged.
@@ -26,11 +25,8 @@ func (s *Server) discardSuspects(place, d *disk) error {
 	if !(segment.Ledger{Store: d.store}).LogLost() || len(s.agents) == 0 {
 		return nil
 	}
-	s.log.Error("disk has lost the last writes with its SSD, and serves when the leader has checked it", "dir", d.path)
-	place.held.Store(d)
-	if place.onHold != nil {
-		place.onHold()
-	}
+	s.log.Warn("disk goes on without the log on its SSD, and serves when the leader has checked it", "dir", d.path)
+	place.hold(d)
 	var said string
 	for pause, discarded := auditRetry, 0; ; pause = min(2*pause, s.probeEvery()) {
 		n, err := s.tryDiscard(d)
@@ -38,7 +34,7 @@ func (s *Server) discardSuspects(place, d *disk) error {
 			s.log.Warn("copies that may lack writes are not used any more", "dir", d.path, "copies", discarded)
 			return nil
 		}
-		if d.check(err) != nil && !d.ok() {
+		if d.check(err) != nil && !d.ok() || s.shelf.at(place.path) != place {
 			return err
 		}
 		if text := err.Error(); text != said && pause == s.probeEvery() {
@@ -60,13 +56,18 @@ func (s *Server) tryDiscard(d *disk) (discarded int, err error) {
 		return 0, errNoLeader
 	case !h.conn.Has(wire.Release6):
 		return 0, errOldLeader
-	case slices.ContainsFunc(s.shelf.all(), func(o *disk) bool { return o.opening() && o.held.Load() == nil }):
-		return 0, errOthers // they may have what this one lacks
 	}
 	return replica.DiscardSuspects(lostLogDisk{orderDisk{&h.orderHost, d}, segment.Ledger{Store: d.store}}, h.Ask)
 }
 
-// held lists the disks that wait in discardSuspects.
+// hold notes the disk that waits to take the place of d.
+func (d *disk) hold(next *disk) {
+	if d.held.Store(next); d.onHold != nil {
+		d.onHold()
+	}
+}
+
+// held lists the disks that wait for their logs, or in discardSuspects.
 func (s *shelf) held() (list []*disk) {
 	for _, place := range s.all() {
 		if d := place.held.Load(); d != nil && d.ok() {
@@ -82,6 +83,9 @@ type lostLogDisk struct {
 	segment.Ledger
 }
 
+func (d lostLogDisk) Writer() chunk.Server { return d.store.Identity().Server }
+
+// MakeEmpty does not wait for the disks that are being opened. A copy on one of those replaces the empty one as a duplicate.
 func (d lostLogDisk) MakeEmpty(ids []chunk.ID) error {
 	shelf := d.h.s.shelf
 	d.h.s.intake.emptying.Lock()

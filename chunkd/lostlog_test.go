@@ -3,6 +3,7 @@ package chunkd
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -14,15 +15,43 @@ import (
 
 // withoutItsLog is the configuration of a server whose disks are as they are now, and whose SSD is empty.
 func withoutItsLog(t *testing.T, s *Server, cfg Config) Config {
-	var dirs []string
+	cfg.Dirs, cfg.SSD = copyDisks(t, s), t.TempDir()
+	must(t, s.Close())
+	return cfg
+}
+
+// copyDisks copies the hard disks of a server that is idle, when they all have logs.
+func copyDisks(t *testing.T, s *Server) (dirs []string) {
 	for _, d := range s.shelf.alive() {
+		eventually(t, "the disk has a log", func() bool {
+			var text strings.Builder
+			return segment.Inspect(d.path, &text, false, false) == nil && strings.Contains(text.String(), "write-ahead log")
+		})
 		segment.Ledger{Store: d.store}.Written() // waits for the hard disk
 		dirs = append(dirs, filepath.Join(t.TempDir(), "disk"))
 		must(t, os.CopyFS(dirs[len(dirs)-1], os.DirFS(d.path)))
 	}
-	must(t, s.Close())
-	cfg.Dirs, cfg.SSD = dirs, t.TempDir()
-	return cfg
+	return dirs
+}
+
+// awaitedLogs returns when the master has heard that so many disks of a server wait.
+func (m *testMaster) awaitedLogs(t *testing.T, s *Server, disks int) (logs []uint64) {
+	eventually(t, "the disks wait for their logs", func() bool {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		logs = nil
+		for _, d := range m.last[s.ID()].Disks {
+			if d.Awaits.ID != 0 {
+				logs = append(logs, d.Awaits.ID)
+			}
+		}
+		return len(logs) == disks
+	})
+	return logs
+}
+
+func (m *testMaster) discardLogs(t *testing.T, s *Server, disks int) {
+	must(t, m.order(s, &wire.DiscardLogs{Epoch: 7, Logs: m.awaitedLogs(t, s, disks)}, nil))
 }
 
 // TestStartWithoutItsLog: the disks serve only when a leader has named the suspects, and then all other copies.
@@ -61,6 +90,7 @@ func TestStartWithoutItsLog(t *testing.T) {
 	})
 	cfg.Masters = []string{m.addr()}
 	s = startWith(t, cfg)
+	m.discardLogs(t, s, 2)
 	ready(t, s)
 	for id, want := range map[chunk.ID]segment.Info{
 		open: {Length: 1000, Writes: 1}, leased: {Length: 1000}, absent: {}, stale: {Version: 1, Length: 1000, Writes: 1, Open: true},

@@ -107,6 +107,17 @@ func (k knownSSDs) note(path string) error {
 	return errors.Join(os.MkdirAll(string(k), 0o755), os.WriteFile(k.file(path), nil, 0o644))
 }
 
+// paths lists them.
+func (k knownSSDs) paths() (list []string) {
+	files, _ := os.ReadDir(string(k)) // without it the settings alone say where the SSD is
+	for _, f := range files {
+		if name, err := url.PathUnescape(f.Name()); err == nil && strings.HasPrefix(name, ssdNote) {
+			list = append(list, name[len(ssdNote):])
+		}
+	}
+	return list
+}
+
 // onlyOthers reports whether SSDs have served, and none under this path.
 func (k knownSSDs) onlyOthers(path string) bool {
 	files, _ := os.ReadDir(string(k))

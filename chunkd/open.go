@@ -113,7 +113,7 @@ func makeDir(dir string) error {
 
 // openStore opens the store of a disk that was examined, or makes one for a server if the disk is fresh. It
 // gets the memory of one of so many disks.
-func (d *disk) openStore(cfg *Config, ssd *ssd, server segment.Identity, disks int) error {
+func (d *disk) openStore(cfg *Config, ssd *ssd, server segment.Identity, disks int, findLog findLog) error {
 	if cfg.opening != nil {
 		cfg.opening(d.path)
 	}
@@ -142,6 +142,7 @@ func (d *disk) openStore(cfg *Config, ssd *ssd, server segment.Identity, disks i
 		Disk: d.eng, Limit: cfg.Limit, Share: cfg.Share, Scrub: cfg.Scrub, SlowAfter: cfg.SlowAfter, SegmentSize: segmentSize(cfg), ContainerSegments: cfg.ContainerSegments,
 		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create, Checks: &d.checks,
 		SSDCache: ssd.cache, WAL: ssd.logs,
+		FindWAL: findLog,
 	})
 	if err != nil {
 		return datadir.Explain(err, d.path)

@@ -154,7 +154,10 @@ func (s *Server) Ready() error {
 	if s.closing.Load() {
 		return errors.New("the server is stopping")
 	}
-	if len(s.shelf.keepers()) == 0 {
+	if len(s.shelf.alive()) == 0 && len(s.shelf.held()) > 0 {
+		return errors.New("all disks wait for the logs on the SSD, or for the leader's check")
+	}
+	if len(s.shelf.alive()) == 0 {
 		return errors.New("all disks have failed")
 	}
 	for _, a := range s.agents {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/engine"
@@ -169,9 +168,6 @@ func (d *ssd) openDisk(cfg *Config) (err error) {
 	}
 	if d.disk, err = open.Open(d.path, cfg.Backend, cfg.Log); errors.Is(err, engine.ErrInUse) {
 		return refuseSSD("%w; chunkservers that share an SSD need a directory each", err)
-	} else if (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) && mayHaveLogs(d.path) {
-		return refuseSSD("%w; it may have the last writes before a crash. Make it writable, or copy its files %s* to a "+
-			"directory that is and name that. To give those writes up, start without chunkd.ssd", err, logPrefix)
 	} else if err != nil {
 		return err
 	}
@@ -182,12 +178,6 @@ func (d *ssd) openDisk(cfg *Config) (err error) {
 		cfg.Log.Warn("chunkd.ssd seems to be on a hard disk, which makes the server slower", "dir", d.path, "why", why)
 	}
 	return nil
-}
-
-// mayHaveLogs reports whether a directory has logs, or cannot tell.
-func mayHaveLogs(dir string) bool {
-	files, err := os.ReadDir(dir)
-	return err != nil || slices.ContainsFunc(files, func(f fs.DirEntry) bool { return strings.HasPrefix(f.Name(), logPrefix) })
 }
 
 // sameFile reports whether a path leads to a file. A hard disk that hangs does not hold up the SSD.

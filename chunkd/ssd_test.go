@@ -158,23 +158,6 @@ func TestLogsOfAFaultySSDAreRead(t *testing.T) {
 	}
 }
 
-func TestReadOnlySSDWithLogsStopsTheStart(t *testing.T) {
-	cfg := ssdConfig(t, nil)
-	if err := syscall.Mount("ssd", cfg.SSD, "tmpfs", 0, ""); err != nil {
-		t.Skipf("mount: %v", err)
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(cfg.SSD, syscall.MNT_DETACH) })
-	err := os.WriteFile(filepath.Join(cfg.SSD, logPrefix+"1"), nil, 0o600)
-	if err = errors.Join(err, syscall.Mount("", cfg.SSD, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, "")); err != nil {
-		t.Fatal(err)
-	}
-	if s, err := Start(cfg); err == nil {
-		t.Errorf("the server starts, and closes with %v", s.Close())
-	} else if !strings.Contains(err.Error(), "last writes") {
-		t.Error(err)
-	}
-}
-
 func TestSSDSizes(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct{ capacity, own, setting, want int64 }{

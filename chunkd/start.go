@@ -2,10 +2,12 @@ package chunkd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -178,18 +180,19 @@ func (s *Server) openDisks(dirs dirList) (err error) {
 		s.intake.seen.Store(new(idFilter))
 	}
 	s.shelf.awaited.Store(int32(len(found)))
+	late := newDeadline(len(found))
 	results := make(chan error, len(found))
 	for i, e := range found {
 		var once sync.Once
 		result := func(err error) { once.Do(func() { results <- err }) }
 		places[i].onHold = func() { result(nil) } // the server must register before it can serve
-		s.intake.begin(s.shelf, func() { result(s.openAtStart(places[i], e)) })
+		s.intake.begin(s.shelf, func() { result(s.openAtStart(places[i], e, late)) })
 	}
 	return s.awaitDisks(results, len(found))
 }
 
-// openAtStart takes a disk in. The masters wait for it meanwhile.
-func (s *Server) openAtStart(place *disk, e *examination) error {
+// openAtStart takes a disk in. The masters wait for it until the deadline, and take no new chunk to the other disks.
+func (s *Server) openAtStart(place *disk, e *examination, late *deadline) error {
 	ended := sync.OnceFunc(func() {
 		if s.shelf.awaited.Add(-1) == 0 {
 			s.intake.seen.Store(nil)
@@ -197,15 +200,40 @@ func (s *Server) openAtStart(place *disk, e *examination) error {
 		}
 	})
 	defer ended()
-	late := time.AfterFunc(openWait, func() {
-		why := fmt.Sprintf("it is not open after %v; it serves as soon as it is", openWait)
-		s.log.Error("disk hangs", "dir", place.path, "err", why)
+	defer context.AfterFunc(late.passed, func() {
+		why := fmt.Sprintf("it is not open after %v; it serves as soon as it is", time.Since(late.began).Round(time.Second))
+		s.log.Error("the server goes on without a disk", "dir", place.path, "err", why)
 		place.failure.Store(&why)
 		ended()
-	})
-	defer late.Stop()
+	})()
 	<-e.done
-	return s.takeIn(place, e.disk, e.err, true)
+	err := s.takeIn(place, e.disk, e.err, true)
+	if err == nil {
+		late.served()
+	}
+	return err
+}
+
+// deadline is when a start stops waiting for the disks that are not open: after openWait, but once half of all serve, after
+// as long again as that has taken, or labelWait.
+type deadline struct {
+	passed context.Context
+	began  time.Time
+	pass   func()
+	left   atomic.Int32 // disks until half of them serve
+}
+
+func newDeadline(disks int) *deadline {
+	d := &deadline{began: time.Now()}
+	d.passed, d.pass = context.WithTimeout(context.Background(), openWait)
+	d.left.Store(int32(disks+1) / 2)
+	return d
+}
+
+func (d *deadline) served() {
+	if d.left.Add(-1) == 0 {
+		time.AfterFunc(max(time.Since(d.began), labelWait), d.pass)
+	}
 }
 
 // awaitDisks waits for the results of n disks, after the first success for Config.StartWait.

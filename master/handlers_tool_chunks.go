@@ -24,6 +24,11 @@ func (l *loop) askForgetDisk(q *request, args *wire.ForgetDiskArgs) {
 	}))
 }
 
+// askDiscardLogs answers wire.AskDiscardLogs.
+func (l *loop) askDiscardLogs(q *request, args *wire.DiscardLogsArgs) {
+	l.chunks.Logs.Discard(args, q.by(), answerer[wire.Empty](l, q))
+}
+
 // askUnknown answers wire.AskUnknown.
 func (l *loop) askUnknown(q *request, args *wire.UnknownArgs) {
 	answer := answerer[wire.UnknownReply](l, q)

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/listing"
@@ -22,18 +23,33 @@ func askInSteps[Args, Reply any](start func(*loop, Args) (listing.Job[Reply], er
 			l.refuse(q, err)
 			return
 		}
-		term := l.chunks // replaced when leadership is lost
-		var turn func(*loop)
-		turn = func(*loop) {
-			if l.chunks != term {
-				l.refuse(q, notLeading)
-			} else if reply := step(); reply != nil {
-				l.answerLater(q, func() (any, error) { return reply, nil })
-			} else if !l.in.post(turn) {
-				l.refuse(q, status.Closed)
-			}
+		answerInSteps(l, q, step)
+	})
+}
+
+func answerInSteps[Reply any](l *loop, q *request, step listing.Job[Reply]) {
+	term := l.chunks // replaced when leadership is lost
+	var turn func(*loop)
+	turn = func(*loop) {
+		if l.chunks != term {
+			l.refuse(q, notLeading)
+		} else if reply := step(); reply != nil {
+			l.answerLater(q, func() (any, error) { return reply, nil })
+		} else if !l.in.post(turn) {
+			l.refuse(q, status.Closed)
 		}
-		turn(l)
+	}
+	turn(l)
+}
+
+// listLogRisks answers wire.AskLogRisks.
+func (l *loop) listLogRisks(q *request, args *wire.PartArgs) {
+	l.chunks.Logs.Risks(args.From, func(risks []chunk.ID, next uint64, err error) {
+		if err != nil {
+			l.refuse(q, err)
+			return
+		}
+		answerInSteps(l, q, listing.Chunks(l.st, risks, next))
 	})
 }
 

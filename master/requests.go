@@ -309,6 +309,10 @@ var questions = map[string]*row{
 	wire.AskAddLimitedCredential: {handler: withRoot((*credentials.Manager).Add), allow: tools, needs: wire.Release5},
 	wire.AskLimitCredential:      {handler: withRoot((*credentials.Manager).Change), allow: tools, needs: wire.Release5},
 
+	// Disks that wait for their logs.
+	wire.AskLogRisks:    {handler: askLater((*loop).listLogRisks), allow: operates},
+	wire.AskDiscardLogs: {handler: askLater((*loop).askDiscardLogs), allow: operates},
+
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},
 	wire.AskForgetDisk: {handler: askLater((*loop).askForgetDisk), allow: operates},

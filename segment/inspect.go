@@ -21,7 +21,7 @@ func Inspect(dir string, w io.Writer, asJSON, verify bool) error {
 		return err
 	}
 	defer src.close()
-	super, err := src.open(superName)
+	super, err := src.Open(superName)
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (p *inspector) table(src *origin) {
 }
 
 func (p *inspector) container(src *origin, n uint32) error {
-	f, err := src.open(containerName(n))
+	f, err := src.Open(containerName(n))
 	if err != nil {
 		return err
 	}

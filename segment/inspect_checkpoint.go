@@ -8,7 +8,7 @@ import (
 // checkpoint prints the legacy checkpoint of a slot, if there is one. With verify it checks all its
 // pages. A damaged checkpoint is a damage like others: the store does without.
 func (p *inspector) checkpoint(src *origin, slot int) error {
-	f, err := src.open(legacyName(slot))
+	f, err := src.Open(legacyName(slot))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (p *inspector) directory(src *origin) error {
 	for _, m := range of.durable {
 		v.Durable = append(v.Durable, m.seq)
 	}
-	f, err := src.open(v.File)
+	f, err := src.Open(v.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // it has made room
 	} else if err != nil {

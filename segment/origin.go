@@ -44,8 +44,8 @@ func openOrigin(path string) (*origin, error) {
 	return s, nil
 }
 
-// open opens a file of the store, or fails with fs.ErrNotExist.
-func (s *origin) open(name string) (*readOnly, error) {
+// Open opens a file of the store, or fails with fs.ErrNotExist.
+func (s *origin) Open(name string) (engine.File, error) {
 	if s.device == nil {
 		f, err := os.Open(filepath.Join(s.path, name))
 		if err != nil {
@@ -65,8 +65,8 @@ func (s *origin) open(name string) (*readOnly, error) {
 	return nil, &fs.PathError{Op: "open", Path: s.path + ":" + name, Err: fs.ErrNotExist}
 }
 
-// list names the files of the store.
-func (s *origin) list() ([]string, error) {
+// List names the files of the store.
+func (s *origin) List() ([]string, error) {
 	var names []string
 	if s.device != nil {
 		for _, e := range s.table.Files {
@@ -86,8 +86,8 @@ func (s *origin) list() ([]string, error) {
 	return names, nil
 }
 
-// space is the size of what holds the store, and what is free in it, in bytes.
-func (s *origin) space() (total, free uint64, err error) {
+// Space is the size of what holds the store, and what is free in it, in bytes.
+func (s *origin) Space() (total, free uint64, err error) {
 	if s.device != nil {
 		free = uint64(s.device.size)
 		for _, e := range s.table.Files {

@@ -13,11 +13,18 @@ import (
 // overlay is a directory or a device that is only read: what is written goes to memory and is seen by
 // later reads. A store opened on it recovers as at a start, and changes nothing on disk.
 type overlay struct {
-	src *origin
+	src underlay
 
 	mu    sync.Mutex
 	files map[string]*overlayFile // those that were opened or made
 	gone  map[string]bool         // those that were removed
+}
+
+// underlay is what an overlay reads.
+type underlay interface {
+	Open(name string) (engine.File, error)
+	List() ([]string, error)
+	Space() (total, free uint64, err error)
 }
 
 // overlayFile is a file of an overlay.
@@ -25,7 +32,7 @@ type overlayFile struct {
 	disk *overlay
 	name string
 	size int64
-	base *readOnly // nil: it was made here
+	base engine.File // nil: it was made here
 
 	users  int              // opens without a Close; guarded by overlay.mu
 	blocks map[int64][]byte // written blocks by number; guarded by overlay.mu
@@ -36,7 +43,7 @@ var (
 	_ engine.File = (*overlayFile)(nil)
 )
 
-func newOverlay(src *origin) *overlay {
+func newOverlay(src underlay) *overlay {
 	return &overlay{src: src, files: make(map[string]*overlayFile), gone: make(map[string]bool)}
 }
 
@@ -59,7 +66,7 @@ func (o *overlay) Open(name string) (engine.File, error) {
 		f.users++
 		return f, nil
 	}
-	base, err := o.src.open(name)
+	base, err := o.src.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +76,7 @@ func (o *overlay) Open(name string) (engine.File, error) {
 }
 
 func (o *overlay) List() ([]string, error) {
-	all, err := o.src.list()
+	all, err := o.src.List()
 	if err != nil {
 		return nil, err
 	}
@@ -99,10 +106,10 @@ func (o *overlay) Remove(name string) error {
 }
 
 func (o *overlay) Space() (total, free uint64, err error) {
-	return o.src.space()
+	return o.src.Space()
 }
 
-// Close closes the files and the origin.
+// Close closes the files.
 func (o *overlay) Close() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -113,7 +120,7 @@ func (o *overlay) Close() error {
 		}
 	}
 	o.files = make(map[string]*overlayFile)
-	return errors.Join(append(errs, o.src.close())...)
+	return errors.Join(errs...)
 }
 
 func (f *overlayFile) Name() string { return f.name }

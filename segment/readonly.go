@@ -10,10 +10,16 @@ import (
 // readOnlyBackend is the Backend of a disk that OpenReadOnly has opened.
 const readOnlyBackend = "read-only"
 
-// readOnlyDisk is an overlay that keeps writers off its directory.
+// readOnlyDisk is an overlay as a disk.
 type readOnlyDisk struct {
 	*overlay
-	unlock func() error
+	release func() error // of what lies below
+}
+
+// ReadOnlyView is OpenReadOnly for a disk that is open, and stays so when the result is closed. Nothing may change the disk
+// meanwhile.
+func ReadOnlyView(d engine.Disk) engine.Disk {
+	return &readOnlyDisk{newOverlay(d), func() error { return nil }}
 }
 
 // OpenReadOnly opens a directory or device without the right to write. What is written to the result stays in memory.
@@ -30,12 +36,12 @@ func OpenReadOnly(path string) (engine.Disk, error) {
 	if err != nil {
 		return nil, errors.Join(err, unlock())
 	}
-	return &readOnlyDisk{newOverlay(src), unlock}, nil
+	return &readOnlyDisk{newOverlay(src), func() error { return errors.Join(src.close(), unlock()) }}, nil
 }
 
 func (d *readOnlyDisk) Backend() string { return readOnlyBackend }
 
-func (d *readOnlyDisk) Close() error { return errors.Join(d.overlay.Close(), d.unlock()) }
+func (d *readOnlyDisk) Close() error { return errors.Join(d.overlay.Close(), d.release()) }
 
 // errReadOnly refuses a change of a store that is only read.
 var errReadOnly = status.Errorf(status.ReadOnly, "a disk that drains")

@@ -47,8 +47,13 @@ type Config struct {
 	SSDCache *ssdcache.Cache
 
 	// WAL is an SSD on which the store of a hard disk keeps a write-ahead log, so that small writes are durable sooner. Stores
-	// may share it. After a crash, Open needs the same one, or Ledger.LogLost is set. After Close the disk is whole by itself.
+	// may share it. After Close the disk is whole by itself.
 	WAL *wal.Device
+
+	// FindWAL gets the log on which the disk depends after a crash, and may take any time: it returns nil when use has
+	// accepted the log's payloads. Open fails with its error, and leaves the disk as it was; but with wal.ErrDiscarded it
+	// goes on without the log, and sets Ledger.LogLost. nil: the log is read from WAL.
+	FindWAL func(w wal.Wanted, use func(payloads [][]byte) error) error
 
 	// Scrub is the time in which the whole store is read and checked, again and again; 0:
 	// never. What was done survives a restart.
@@ -105,6 +110,8 @@ type Store struct {
 	step  func() bool
 	stat  *stats
 	work  work
+
+	findWAL walFinder
 
 	queues bool // what is submitted to the disk from many goroutines shares system calls
 
@@ -247,7 +254,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s.short.began = make(chan struct{}, 1)
 	s.frames.s, s.picker.s, s.cleaner.s, s.scrub.s = s, s, s, s
-	s.wal.s, s.wal.device = s, cfg.WAL
+	s.wal.s, s.wal.device, s.findWAL = s, cfg.WAL, cfg.walFinder()
 	s.defrag = defragmenter{s: s, seeks: defragSeeks}
 	s.merger = merger{s: s, mergeable: make(map[chunk.ID]struct{}), crowded: make(map[chunk.ID]time.Time)}
 	s.checkpoints, s.loading = checkpointer{s: s, resident: cmp.Or(cfg.resident, usualResident)}, make(map[chunk.ID]bool)

@@ -432,3 +432,28 @@ func TestReplayWithoutSpaceFailsAndKeepsTheWAL(t *testing.T) {
 	}
 	openHybrid(t, disk.CrashClone(sim.Oldest), ssd, 0, p.want).whole()
 }
+
+// TestOpenNeedsTheWAL: a start without the log, and a view of the disk, leave it so that the log can still be replayed.
+func TestOpenNeedsTheWAL(t *testing.T) {
+	t.Parallel()
+	p := newHybrid(t, 1<<20)
+	p.appendSynced(2)
+	p.must(p.SetVersion(1, 1))
+	p.appendSynced(3)
+	p.disk = p.disk.CrashClone(sim.Oldest)
+	p.disk.SetMode(sim.Auto)
+	if s, err := Open(Config{Disk: p.disk, Medium: engine.HDD}); err == nil {
+		t.Fatalf("the store opens without its log, and closes with %v", s.Close())
+	}
+	below := ReadOnlyView(p.disk)
+	view, err := Open(Config{Disk: below})
+	p.must(err)
+	if info, _ := view.Stat(1); info.Writes != 2 {
+		t.Errorf("the view has %+v", info)
+	}
+	p.must(errors.Join(view.SetEpoch(9), view.Close(), below.Close()))
+	q := p.crashed(p.ssd.CrashClone(sim.Oldest))
+	if q.whole(); q.Epoch() != 0 {
+		t.Error("the view has written to the disk")
+	}
+}

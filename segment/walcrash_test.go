@@ -41,6 +41,13 @@ func onSSD(cfg *Config, disk, ssd *sim.Disk, size int64, rnd *rand.Rand, before 
 			return do(f, kind, buf, off, cfg.step)
 		}
 	}
+	find := cfg.walFinder()
+	cfg.FindWAL = func(w wal.Wanted, use func([][]byte) error) error {
+		if find(w, use) != nil { // as the operator would
+			return wal.ErrDiscarded
+		}
+		return nil
+	}
 }
 
 func (w *walWorld) open() {

@@ -16,42 +16,58 @@ import (
 // disk, and they can be logged again as if they were new. Each sets bytes, version and writes without regard to what was
 // there. So after a crash during the replay, it begins again with the same entry.
 
-// readWAL reads the entries that the crash has cost, or notes that they are lost. It must come before recovery gives the
-// numbers of their frames to others.
+// walFinder is the type of Config.FindWAL.
+type walFinder = func(w wal.Wanted, use func(payloads [][]byte) error) error
+
+// walFinder returns Config.FindWAL, or its default. A store that changes nothing on its disk loses nothing by going on.
+func (c *Config) walFinder() walFinder {
+	device, inMemory := c.WAL, c.inMemory()
+	switch {
+	case c.FindWAL != nil:
+		return c.FindWAL
+	case device == nil && inMemory:
+		return func(wal.Wanted, func([][]byte) error) error { return wal.ErrDiscarded }
+	case device == nil:
+		return func(wal.Wanted, func([][]byte) error) error { return errors.New("there is no SSD") }
+	}
+	return func(w wal.Wanted, use func([][]byte) error) error {
+		payloads, err := device.Read(w)
+		if err != nil {
+			return err
+		}
+		return use(payloads)
+	}
+}
+
+// readWAL reads the entries that the crash has cost, or notes that they are discarded. It must come before recovery gives
+// the numbers of their frames to others.
 func (r *recovery) readWAL() error {
 	s, next := r.s, r.s.super.wal
 	if next.id == 0 {
 		return nil
 	}
 	next.from = cmp.Or(next.from, r.lastFrame(headSmall)+1)
-	entries, err := r.walEntries(next)
-	if noDescriptors(err) {
-		return fmt.Errorf("write-ahead log: %w", err)
-	} else if err != nil {
-		s.log.Error("the write-ahead log of the last start is lost; copies that were being written may lack their last seconds",
-			"disk", fmt.Sprintf("%016x", s.diskID), "why", err)
-		next = walState{lost: true}
+	wanted := wal.Wanted{Disk: s.diskID, ID: next.id, From: next.from}
+	for _, fd := range r.found {
+		wanted.Durable = max(wanted.Durable, fd.walRecord)
 	}
-	s.wal.recovered = entries
+	err := s.findWAL(wanted, func(payloads [][]byte) (err error) {
+		s.wal.recovered, err = r.walEntries(payloads, next)
+		return err
+	})
+	if errors.Is(err, wal.ErrDiscarded) {
+		s.wal.recovered, next = nil, walState{lost: true}
+	} else if err != nil {
+		return fmt.Errorf("the disk needs its write-ahead log: %w", err)
+	}
 	return s.changeSuper(func(p *super) { p.wal = next })
 }
 
 // lastFrame is the number of the last frame of a head that counts.
 func (r *recovery) lastFrame(head int) uint64 { return max(r.keep[head], r.marks[head].seq) }
 
-// walEntries returns the entries that the hard disk lacks, or why they cannot be had.
-func (r *recovery) walEntries(w walState) (entries []walEntry, err error) {
-	s, wanted := r.s, wal.Wanted{Disk: r.s.diskID, ID: w.id, From: w.from}
-	if s.wal.device == nil {
-		return nil, errors.New("there is no SSD")
-	}
-	for _, fd := range r.found {
-		wanted.Durable = max(wanted.Durable, fd.walRecord)
-	}
-	payloads, err := s.wal.device.Read(wanted)
-	if err != nil {
-		return nil, err
-	}
+// walEntries returns the entries of a log that the hard disk lacks, or why they cannot be replayed.
+func (r *recovery) walEntries(payloads [][]byte, w walState) (entries []walEntry, err error) {
 	for _, payload := range payloads {
 		record, err := decodeWALRecord(payload)
 		if err != nil {

@@ -291,6 +291,8 @@ type DiskStatus struct {
 	Drain    string `json:"drain,omitempty"`     // the state of its drain, or of its chunkserver's
 	ReadOnly bool   `json:"read_only,omitempty"` // it cannot be written, and serves only to be drained
 
+	AwaitsLog bool `json:"awaits_log,omitempty"` // it is opening or failed, since the log of its last start is missing
+
 	Amplification float64 `json:"write_amplification,omitempty"` // bytes lately written for one of data; 0: not known
 	Held          bool    `json:"held_by_cleaning,omitempty"`    // writes wait for its cleaner
 

@@ -20,6 +20,9 @@ type Audit struct {
 	// those of Doubted or, if there are none, those of some open leases.
 	LogLost bool
 	From    uint32 // AuditReply.Next, or 0 for the first leases
+
+	// Writer is the chunkserver that had the disk when it wrote that log; 0: the sender. With the feature Release7.
+	Writer chunk.Server
 }
 
 // Kind implements Message.
@@ -33,6 +36,9 @@ func (m *Audit) Fields(c *codec.Codec) {
 	if has(c, Release6) {
 		c.Bool(&m.LogLost)
 		c.U32(&m.From)
+	}
+	if has(c, Release7) {
+		codec.Uint(c, &m.Writer)
 	}
 }
 

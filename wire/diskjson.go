@@ -26,3 +26,17 @@ type ForgetDiskReply struct {
 	Addr string `json:"addr"` // of its chunkserver
 	Lost uint64 `json:"lost"` // chunks without a usable copy
 }
+
+// The questions about disks that wait for the logs on their SSDs.
+const (
+	// AskLogRisks lists the chunks whose last writes may be in those logs only: PartArgs; MissingList.
+	AskLogRisks = "logrisks"
+	// AskDiscardLogs lets such disks go on without their logs: DiscardLogsArgs; Empty.
+	AskDiscardLogs = "discardlogs"
+)
+
+// DiscardLogsArgs names disks of one chunkserver.
+type DiscardLogsArgs struct {
+	Server string   `json:"server"` // identity or address
+	Disks  []string `json:"disks"`  // identities, as in DiskStatus
+}

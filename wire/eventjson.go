@@ -78,6 +78,9 @@ const (
 	EventClientExports EventKind = "client-exports" // they were loaded
 )
 
+// OtherCopiesHaveIt is the Text of an EventServerSSDLost that has cost no write.
+const OtherCopiesHaveIt = "other copies have all its writes"
+
 // EventKinds lists the kinds of this version, those of a topic together.
 func EventKinds() []EventKind {
 	return []EventKind{

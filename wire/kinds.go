@@ -155,6 +155,9 @@ const (
 	KindCharge // of the chunkserver
 	KindChargeReply
 	KindExempt
+	KindFindWhole
+	KindWholeReply
+	KindDiscardLogs
 )
 
 // A mount or chunkserver to a chunkserver.

@@ -30,6 +30,7 @@ func messages() []Message {
 		&Addresses{}, &AddressesReply{}, &FirstChunks{}, &Revalidate{}, &RevalidateReply{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&BeatReply{}, &AskOrigins{}, &OriginsReply{}, &Audit{}, &AuditReply{},
+		&FindWhole{}, &WholeReply{}, &DiscardLogs{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &Charge{}, &ChargeReply{}, &Exempt{}, &Throttle{}, &VoidTokens{},
 		&Trim{}, &TrimMany{}, &FindKin{}, &KinReply{}, &Common{}, &CommonReply{}, &Recode{}, &RecodeReply{}, &Measure{}, &MeasureReply{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},

@@ -33,6 +33,8 @@ type Disk struct {
 
 	Amplification uint32 // bytes that it has lately written for a hundred of data; 0: not known. Release5
 	Held          bool   // writes wait for its cleaner. Release5
+
+	Awaits AwaitedLog // zero, or it is Failed because it waits for that. Release7
 }
 
 // Scrub is how far a disk has been read and checked.
@@ -84,6 +86,10 @@ func (d *Disk) Fields(c *codec.Codec) {
 	if has(c, Release5) {
 		c.U32(&d.Amplification)
 		c.Bool(&d.Held)
+	}
+	if has(c, Release7) {
+		c.U64(&d.Awaits.ID)
+		codec.Uint(c, &d.Awaits.Writer)
 	}
 }
 

@@ -26,6 +26,21 @@ func Read(src Source) (*Table, error) {
 	return t, err
 }
 
+// Marked reports whether a device has a header of a table, whole or not. It reads two blocks at most.
+func Marked(src Source) bool {
+	head := engine.Alloc(headerSize)
+	defer engine.Free(head)
+	for n := range copies {
+		off := int64(n) * slotSize(src.Size())
+		if off <= src.Size()-headerSize && src.ReadAt(head, off) == nil {
+			if _, _, _, err := decodeHeader(head, n); !errors.Is(err, errNoTable) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // read is Read, and tells which copies are whole and the newest.
 func read(src Source) (best *Table, whole [copies]bool, err error) {
 	var errs []error

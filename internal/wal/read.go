@@ -30,13 +30,21 @@ func (d *Device) Read(w Wanted) ([][]byte, error) {
 		// If only the process has died, its last record may be in the SSD's cache. A later Read must find it, too. An SSD that
 		// has failed may refuse this and still be readable.
 		_ = d.do(f, engine.Sync, nil, 0)
-		records, err := scan(f, f.Size())
-		if err != nil {
-			return nil, err
-		}
-		return w.choose(slices.DeleteFunc(records, func(r record) bool { return r.id != w.ID }))
+		return w.ReadFile(f, f.Size())
 	})
 }
+
+// ReadFile is Device.Read for the file of a log, which is durable.
+func (w Wanted) ReadFile(f source, size int64) ([][]byte, error) {
+	records, err := scan(f, size)
+	if err != nil {
+		return nil, err
+	}
+	return w.choose(slices.DeleteFunc(records, func(r record) bool { return r.id != w.ID }))
+}
+
+// File is the name of the log's file.
+func (w Wanted) File() string { return fileName(w.Disk) }
 
 // choose goes back from the newest record until it has all that are wanted.
 func (w Wanted) choose(records []record) (payloads [][]byte, err error) {

@@ -39,9 +39,10 @@ func Outdated(c *state.ChunkInfo, answers []digest) (outdated, behind []chunk.Se
 // lostWrites counts the copies of a leased chunk that have version 0, because their disks have lost writes. It returns 0
 // if another copy shows what was acknowledged under the lease: one that has its version, or a member of the set that has
 // nothing of it. If the set is not known, a copy from before the lease counts as a member, since the leader makes the
-// others stale before the first write. But not if the outdated ones alone may have been a whole set.
+// others stale before the first write. But not if the outdated ones alone may have been a whole set. An outdated copy
+// outside the set may be on a disk that has come from a member, which then has no copy and is no witness.
 func lostWrites[R any](f *Facts, answers []Answer[R], version func(*R) chunk.Version) (outdated int) {
-	older := 0
+	older, moved, without := 0, 0, 0
 	for i := range answers {
 		a := &answers[i]
 		switch v, member := version(&a.Reply), slices.Contains(f.Set, a.Server); {
@@ -49,15 +50,22 @@ func lostWrites[R any](f *Facts, answers []Answer[R], version func(*R) chunk.Ver
 		case a.Err == nil && v == 0:
 			if member || len(f.Set) == 0 {
 				outdated++
+			} else {
+				moved++
 			}
+		case member && a.Err != nil:
+			without++
 		case member || v >= f.Chunk.Version:
 			return 0
 		case v >= f.Chunk.Min:
 			older++
 		}
 	}
+	if without > moved {
+		return 0
+	}
 	if goal := int(f.Chunk.Goal); len(f.Set) == 0 && older > 0 && (outdated < goal || older >= goal) {
 		return 0
 	}
-	return outdated
+	return outdated + moved
 }

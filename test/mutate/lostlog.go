@@ -32,7 +32,7 @@ var lostLogMutations = []aimed{
 	{mutation{"doubted-is-recovered", "a dead writer's chunk is taken from a doubted copy alone", "master/internal/chunks/recovery.go",
 		"&& r.awaitsPeers(lost.ID) {", "&& false {"}, named(chunksPackage, "TestRecoveryAwaitsThePeersOfADoubtedCopy")},
 	{mutation{"lostlog-absent-is-member", "a chunkserver that was down at the grant makes a chunk missing",
-		"master/internal/chunks/audits.go", "return s.absence == nil || ", "return true || "},
+		"master/internal/chunks/audits.go", "return s == nil || s.absence == nil || ", "return true || s.absence == nil || "},
 		named(chunksPackage, "TestLostLogOfAnAbsentServer")},
 	{mutation{"opening-is-full", "a writer gets ENOSPC while disks with room come back", "master/internal/chunks/placer.go",
 		"p.servers.full(least) && !p.servers.roomComing()", "p.servers.full(least)"},

@@ -4,14 +4,64 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
+
+// LogHost is a Host whose disks may wait for the logs on their SSDs. They go on without only at the master's order.
+type LogHost interface {
+	// Waiting lists those disks as they are without their logs.
+	Waiting() []WaitingDisk
+}
+
+// WaitingDisk is a disk that waits for its log.
+type WaitingDisk interface {
+	Stat(id chunk.ID) (Info, bool)
+	// Discard ends the wait if it is for that log. The disk then is a LostLogDisk.
+	Discard(log uint64)
+}
+
+func waitingDisks(h Host) ([]WaitingDisk, error) {
+	if host, ok := h.(LogHost); ok {
+		return host.Waiting(), nil
+	}
+	return nil, status.Errorf(status.Unsupported, "this chunkserver has no logs")
+}
+
+// findWhole carries out the order. A replica ceases to be open behind its last write, so a log has nothing of one that has.
+func findWhole(h Host, copies []wire.Copy) (wire.Message, error) {
+	disks, err := waitingDisks(h)
+	reply := &wire.WholeReply{}
+	for _, k := range copies {
+		whole := func(d WaitingDisk) bool {
+			info, ok := d.Stat(k.Chunk)
+			return ok && info.Version >= max(k.Version, 1) && !info.Open
+		}
+		if slices.ContainsFunc(disks, whole) {
+			reply.Chunks = append(reply.Chunks, k.Chunk)
+		}
+	}
+	return reply, err
+}
+
+// discardLogs carries out the order.
+func discardLogs(h Host, logs []uint64) error {
+	disks, err := waitingDisks(h)
+	for _, d := range disks {
+		for _, log := range logs {
+			d.Discard(log)
+		}
+	}
+	return err
+}
 
 // LostLogDisk is a disk that was opened after a crash without the log on its SSD. Each of its replicas may be an earlier
 // state of itself, or be absent. It must not serve, nor the chunkserver say that it lacks a chunk, until DiscardSuspects
 // has succeeded.
 type LostLogDisk interface {
 	Disk
+	// Writer is the chunkserver that had the disk at the crash.
+	Writer() chunk.Server
 	// Doubted is that of its Ledger.
 	Doubted() []chunk.ID
 	// MakeEmpty makes replicas without data at version 0, of those chunks that no disk of the chunkserver has.
@@ -25,7 +75,7 @@ type LostLogDisk interface {
 func DiscardSuspects(d LostLogDisk, ask func(m, reply wire.Message) error) (discarded int, err error) {
 	round := func(m *wire.Audit) (next uint32, err error) {
 		var reply wire.AuditReply
-		m.Disk, m.LogLost = d.ID(), true
+		m.Disk, m.LogLost, m.Writer = d.ID(), true, d.Writer()
 		if err := ask(m, &reply); err != nil {
 			return 0, err
 		}

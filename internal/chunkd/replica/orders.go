@@ -74,6 +74,12 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindPeekNote:
 		m := new(wire.PeekNote)
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return peekNote(h, m.Chunk) }}, nil
+	case wire.KindFindWhole:
+		m := new(wire.FindWhole)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return findWhole(h, m.Copies) }}, nil
+	case wire.KindDiscardLogs:
+		m := new(wire.DiscardLogs)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, discardLogs(h, m.Logs) }}, nil
 	}
 	return Order{}, status.Errorf(status.Unsupported, "order of kind %#x", uint16(k))
 }

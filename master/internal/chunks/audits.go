@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -317,7 +318,7 @@ func (a *Audits) suspects(s *server, m *wire.Audit) *wire.AuditReply {
 	}
 	reply.Next = a.host.State().LeasesFrom(m.From, ScanStep, func(c state.ChunkInfo) {
 		k := wire.Suspect{Chunk: c.ID, Min: c.Min, Version: c.Version}
-		if a.mayBeMember(s, c.ID) {
+		if a.mayBeMember(cmp.Or(m.Writer, s.id), c.ID) {
 			k.Min = 0
 		}
 		if !c.Part && !c.Reserved {
@@ -328,11 +329,12 @@ func (a *Audits) suspects(s *server, m *wire.Audit) *wire.AuditReply {
 }
 
 // mayBeMember reports whether a chunkserver may be in the set of a lease. One that is not known is an earlier leader's.
-func (a *Audits) mayBeMember(s *server, id chunk.ID) bool {
+func (a *Audits) mayBeMember(server chunk.Server, id chunk.ID) bool {
 	if set := a.replicas.plan.LeaseSet(id); len(set) > 0 {
-		return slices.Contains(set, s.id)
+		return slices.Contains(set, server)
 	}
-	return s.absence == nil || slices.Contains(s.absence.Leases, id)
+	s := a.servers.byID[server]
+	return s == nil || s.absence == nil || slices.Contains(s.absence.Leases, id)
 }
 
 // await makes the request for a lease wait while its chunk is compared, and reports whether it waits. A leader that has

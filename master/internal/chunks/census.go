@@ -101,7 +101,7 @@ func (c *Census) allPresent() bool { return !c.servers.Missing() && c.disks.unse
 
 // unwritten reports whether a chunk without valid copies has not been written yet, rather than gone missing.
 func (c *Census) unwritten(k *state.ChunkInfo, away absentees) bool {
-	return k.Fresh && c.disks.unsettled() == 0 && !away.mayHold(k) && !c.replicas.damaged(k.ID)
+	return k.Fresh && c.disks.unsettled() == 0 && !away.mayHold(k) && len(c.replicas.holders(k.ID)) == 0
 }
 
 // stats is placement's, without the chunks among the missing that were created ahead of their writers: a master that
@@ -196,7 +196,7 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
 			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
 			ScrubBehind: time.Duration(d.Scrub.Behind).Seconds(), ReadOnly: d.ReadOnly,
-			Amplification: float64(d.Amplification) / 100, Held: d.Held,
+			Amplification: float64(d.Amplification) / 100, Held: d.Held, AwaitsLog: d.Awaits.ID != 0 && s.connected(),
 		}
 		out.Disks[i].Labels, _ = c.diskLabels(s.id, d)
 		s.loads[d.ID].describe(&out.Disks[i], at)

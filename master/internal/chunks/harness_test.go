@@ -453,6 +453,8 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 			s.copies[m.To] = &fakeCopy{version: m.ToVersion, writes: k.writes, size: k.size, bad: k.bad, origin: m.Origin}
 			return nil
 		})
+	case *wire.FindWhole:
+		s.findWhole(m, reply.(*wire.WholeReply))
 	case *wire.PeekNote:
 		return s.serve(&wire.ReadNote{Chunk: m.Chunk}, reply)
 	case *wire.ReadNote:

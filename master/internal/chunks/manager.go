@@ -39,6 +39,7 @@ type Manager struct {
 	Unknown      *Unknown
 	Verifier     *Verifier
 	Audits       *Audits
+	Logs         *Logs
 
 	term   *term
 	absent rollCall
@@ -121,6 +122,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		reclassifier: reclassifier, Tokens: tokens,
 		Coding: coding, Converter: converter, Streams: streams, reservations: reservations, Rollback: t.rollback,
 		Verifier: audits.verifier, Audits: audits,
+		Logs: &Logs{term: t, servers: servers, orders: orders, replicas: replicas, audits: audits},
 	}
 }
 
@@ -183,6 +185,7 @@ func (m *Manager) Tick() {
 	m.Registry.absences.tick()
 	m.Audits.tick()
 	m.Audits.comparer.tick()
+	m.Logs.tick()
 	m.Verifier.tick()
 	m.Drains.tick()
 	m.Health.probe()

@@ -210,6 +210,9 @@ func (r *Replicas) holders(id chunk.ID) (list []chunk.Server) {
 	return list
 }
 
+// onlyInvalid reports whether connected chunkservers have copies of a chunk, and none of them is current.
+func (r *Replicas) onlyInvalid(id chunk.ID) bool { return r.current(id) == 0 && len(r.holders(id)) > 0 }
+
 // lostForGood reports whether a chunk has no copy, and no chunkserver is away that could have one.
 func (r *Replicas) lostForGood(id chunk.ID) bool {
 	return !r.servers.Missing() && len(r.servers.sources(nil, r.plan.Usable(id))) == 0

@@ -178,8 +178,11 @@ func (j *salvageJob) result() *wire.RepairReply {
 func (j *salvageJob) find() (err error) {
 	j.host.State().FileChunks(j.ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
 		j.chunks = uint64(k.Index) + 1
+		if k.Lease != 0 && j.replicas.onlyInvalid(k.ID) {
+			err = cmp.Or(j.noneAway(&k), status.Errorf(status.Again, "chunk %d: its lease has not ended yet", k.Index))
+		}
 		if k.Lease != 0 {
-			return true
+			return err == nil
 		}
 		var readable bool
 		if readable, err = j.whole(&k); !readable && err == nil {

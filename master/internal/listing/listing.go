@@ -59,11 +59,11 @@ type fileFields struct {
 	paths     *[]string
 }
 
-// add lists the files that have a chunk.
-func (c *chunkFiles[T]) add(id chunk.ID, entry T) {
+// add lists the files that have a chunk, up to a number.
+func (c *chunkFiles[T]) add(id chunk.ID, entry T, most int) {
 	first, fields := len(c.list), c.about(&entry)
 	for ino, k := range state.FilesWith(c.st, id) {
-		if len(c.list)-first == maxSharers {
+		if len(c.list)-first == most {
 			*c.about(&c.list[len(c.list)-1]).more++
 			continue
 		}
@@ -77,7 +77,7 @@ func (c *chunkFiles[T]) step() bool {
 	if c.named == len(c.list) {
 		limit := min(len(c.list)+pathsPerStep, pageSize)
 		c.next = c.scan(c.next, func(id chunk.ID, entry T) bool {
-			c.add(id, entry)
+			c.add(id, entry, maxSharers)
 			return len(c.list) < limit
 		})
 		c.ended = c.next == 0 || len(c.list) >= pageSize

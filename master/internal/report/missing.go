@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/varvefs/varve/wire"
@@ -23,7 +24,7 @@ func (f *findings) missing() {
 	case len(away) > 0:
 		p.Text += " Away: " + firstOf(away, len(away)) + "."
 		p.Remedy = "Bring back the chunkservers and disks that are away: they may have them. The command lists the files."
-	case len(l.Rollback.Diverged) > 0 || len(f.setBackDisks()) > 0:
+	case len(l.Rollback.Diverged) > 0 || slices.ContainsFunc(f.setBackDisks(), mayHaveCost):
 		p.Remedy = "See the problem above first. The command lists the files."
 	default:
 		p.Remedy = "The command lists the files. Those whose bytes are gone for good can be restored from a backup, " +

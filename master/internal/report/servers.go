@@ -44,11 +44,12 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 		f.add(serverDown(s, all))
 		return
 	}
+	f.awaitedLogs(s)
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		p := wire.Problem{Kind: "disk-" + d.State, Level: wire.LevelWarning, Server: s.ID, Disk: d.Path}
 		switch {
-		case d.Drain == wire.DrainRemovable, d.Drain == wire.DrainRemoved:
+		case d.AwaitsLog, d.Drain == wire.DrainRemovable, d.Drain == wire.DrainRemoved:
 			continue
 		case d.State == "failed":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s has failed: %s.", d.Path, at(s), d.Error)

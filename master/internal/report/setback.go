@@ -37,6 +37,9 @@ func (f *findings) setBackDisks() (list []state.Event) {
 	return list
 }
 
+// mayHaveCost reports whether such an event can be why chunks are missing.
+func mayHaveCost(e state.Event) bool { return e.Text != wire.OtherCopiesHaveIt }
+
 func setBackProblem(e *state.Event, ago string, missing bool) wire.Problem {
 	p := wire.Problem{
 		Kind: "disk-set-back", Level: wire.LevelNote,
@@ -55,14 +58,35 @@ func setBackProblem(e *state.Event, ago string, missing bool) wire.Problem {
 func lostLogProblem(e *state.Event, ago string, missing bool) wire.Problem {
 	p := wire.Problem{
 		Kind: "ssd-lost", Level: wire.LevelNote,
-		Text: fmt.Sprintf("Chunkserver %s started after a crash without the log on its SSD %s ago. The copies that it "+
+		Text: fmt.Sprintf("Chunkserver %s went on after a crash without the log on its SSD %s ago. The copies that it "+
 			"was writing are not used.", e.Subject, ago),
 		Remedy: "Other copies replace them; a file that had none may lack its last writes. Check its SSD.",
 	}
-	if missing {
+	if !mayHaveCost(*e) {
+		p.Remedy = "Nothing was lost: other copies replace them. Check its SSD."
+	} else if missing {
 		p.Level, p.Command = wire.LevelLost, "varve missing"
 		p.Remedy = "If a chunkserver is down, start it. Where a file has no other copy, 'varve filerepair' accepts " +
 			"what the hard disk has, which may lack the last writes."
 	}
 	return p
+}
+
+// awaitedLogs reports the disks of a chunkserver that wait for their logs.
+func (f *findings) awaitedLogs(s *wire.ServerStatus) {
+	waiting := slices.DeleteFunc(slices.Clone(s.Disks), func(d wire.DiskStatus) bool { return !d.AwaitsLog })
+	if len(waiting) == 0 {
+		return
+	}
+	text := fmt.Sprintf("Disk %s of chunkserver %s does not serve after a crash: %s.", waiting[0].Path, at(s), waiting[0].Error)
+	if len(waiting) > 1 {
+		text += fmt.Sprintf(" Further disks there that wait: %d.", len(waiting)-1)
+	}
+	f.add(wire.Problem{
+		Kind: "disk-awaits-log", Level: wire.LevelWarning, Server: s.ID, Disk: waiting[0].Path, Text: text,
+		Remedy: "Mount or connect the SSD: the chunkserver takes it by itself, and nothing is lost. The disks also go on " +
+			"as soon as other copies are known to have all those writes, so start the chunkservers that are down. If " +
+			"the SSD is dead, the command shows what it costs to do without.",
+		Command: "varve disk discard-log " + quoted(s.ID),
+	})
 }

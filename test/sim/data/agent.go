@@ -72,7 +72,7 @@ func (a *agent) session() {
 	if reply.Epoch != 0 && reply.Epoch == s.Epoch() {
 		s.leader = c
 	}
-	for s.h.ssd.lost { // its disk is being opened
+	for s.h.ssd.closed() { // its disk is being opened
 		if s.w.Sleep(beat / 4); s.beat(c) != nil {
 			return
 		}
@@ -117,8 +117,8 @@ func (s *server) beat(c *link.Conn) error {
 }
 
 func (s *server) disks() []wire.Disk {
-	if s.h.ssd.lost {
-		return []wire.Disk{{Path: "/disk", ID: uint64(s.h.id), Failed: true, Opening: true}}
+	if s.h.ssd.closed() {
+		return []wire.Disk{{Path: "/disk", ID: uint64(s.h.id), Failed: true, Opening: true, Awaits: s.h.ssd.awaited(s.h)}}
 	}
 	sp := s.store.Space()
 	if s.h.ballast {

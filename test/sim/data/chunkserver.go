@@ -82,6 +82,7 @@ func (h *serverHost) start() {
 		process: h.newProcess(wire.RoleChunkd), h: h,
 		peers: map[peerKey]*peer{}, broken: map[chunk.ID]bool{}, direct: map[chunk.ID]bool{},
 	}
+	h.lookForLog()
 	s.store = h.openStore()
 	s.cluster = s.store.Identity().Cluster
 	s.accept = func(wire.Role) link.Handler { return link.HandlerFunc(s.serve) }

@@ -58,7 +58,7 @@ func TestSeeds(t *testing.T) {
 			if s := sum.Warm; kind.name == "warm" && runs >= kind.seeds && min(s.Unlisted, s.Together, s.Returned, 4*s.Presumed) < runs {
 				t.Errorf("%d seeds have met too few caches and lost mounts: %+v", runs, s)
 			}
-			if s := sum.SSDs; kind.name == "ssds" && runs >= kind.seeds && min(s.Failed, s.Missing, s.Outdated, s.Named) == 0 {
+			if s := sum.SSDs; kind.name == "ssds" && runs >= kind.seeds && min(s.Failed, s.Outdated, s.Named, s.Replayed, s.Confirmed) == 0 {
 				t.Errorf("%d seeds have lost too few SSDs: %+v", runs, s)
 			}
 			if runs >= kind.seeds {

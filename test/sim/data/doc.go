@@ -76,7 +76,8 @@
 // that their attributes do not show, and masters fail or are set back (kept.go).
 //
 // TestSeeds/ssds has worlds of the first and fourth kind whose chunkservers acknowledge writes from a log on an SSD, which
-// ssd.go models. SSDs fail, or are missing or outdated after a crash; ssdsite.go says which files may be lost, and how.
+// ssd.go models. SSDs fail, or are missing or outdated after a crash, or all are late after a power cut (ssdwait.go).
+// ssdsite.go says which files may be lost, and how.
 //
 // TestSeeds/names has worlds without chunkservers, in which programs look up, list and change the same few names, with and
 // without waiting for the master (naming.go). Mounts return and regain their capabilities, and live through failovers and

@@ -177,6 +177,7 @@ func (w *world) blackout() {
 			w.later(h.powerOn)
 		}
 	}
+	w.delaySSDs()
 	for _, h := range w.masters {
 		if h.power {
 			h.cutPower()

@@ -85,7 +85,7 @@ func (h orderHost) Lock(chunk.ID) *replica.Fence { return &h.fence }
 func (h orderHost) Unlock(chunk.ID)              {}
 
 func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) {
-	if h.h.ssd.lost {
+	if h.h.ssd.closed() {
 		return nil, replica.ErrOpening
 	}
 	return orderDisk{h.server}, nil
@@ -111,7 +111,7 @@ func (h orderHost) EachDisk(chunks map[replica.Disk][]chunk.ID, do func(replica.
 func (s *server) Find(id chunk.ID) (replica.Disk, replica.Info, error) {
 	d := orderDisk{s}
 	info, ok := d.Stat(id)
-	if s.h.ssd.lost {
+	if s.h.ssd.closed() {
 		return nil, replica.Info{}, replica.ErrOpening
 	}
 	if !ok {

@@ -64,7 +64,7 @@ func (w *writing) store() (segment.Ticket, error) {
 	}
 	_, info, err := s.Find(m.Chunk)
 	change, err := replica.PlanWrite(m, info.Version, err)
-	if err == nil && s.h.ssd.lost { // there is no other disk for a new copy
+	if err == nil && s.h.ssd.closed() { // there is no other disk for a new copy
 		err = replica.ErrOpening
 	}
 	if err == nil {

@@ -17,10 +17,14 @@ import (
 // promises to wait for it.
 type ssd struct {
 	alone *sim.Disk // the hard disk; nil: the chunkserver has no log
+	wait  *logWait  // nil: the disk has what its log had, or has discarded that
 	lost  bool      // see segment.Ledger.LogLost
 
 	absence *state.ServerAbsent // that the present leader has found in the changelog since the loss, or nil
 }
+
+// closed reports whether the disk does not serve yet.
+func (d *ssd) closed() bool { return d.wait != nil || d.lost }
 
 // unwrittenLeases finds the one case in which a chunk is rightly named as missing though it has lost nothing. It is fresh
 // and leased, and was never written. A chunkserver has lost its log, and may have been the whole set: the leader has
@@ -74,18 +78,22 @@ type ssdFate string
 
 const (
 	ssdMissing  ssdFate = "is missing"                   // or is another server's, or recognisably outdated
+	ssdLate     ssdFate = "is late"                      // or slow, or is found under another name
 	ssdOutdated ssdFate = "is outdated, and looks right" // only the other copies can tell
 )
 
 // SSDStats counts what has happened to SSDs.
 type SSDStats struct {
 	Failed, Missing, Outdated int // while their chunkservers ran; and the fates of crashes
+	Late, Replayed            int // SSDs, and those for which a running chunkserver has waited
+	Confirmed, Forced         int // logs that the master has discarded by itself, and for the operator
 	Discarded, Named          int // copies, and files
 	Undecidable               int // runs that unwrittenLeases has ended
 }
 
 func (s *SSDStats) add(o *SSDStats) {
 	s.Failed, s.Missing, s.Outdated = s.Failed+o.Failed, s.Missing+o.Missing, s.Outdated+o.Outdated
+	s.Late, s.Replayed, s.Confirmed, s.Forced = s.Late+o.Late, s.Replayed+o.Replayed, s.Confirmed+o.Confirmed, s.Forced+o.Forced
 	s.Discarded, s.Named, s.Undecidable = s.Discarded+o.Discarded, s.Named+o.Named, s.Undecidable+o.Undecidable
 }
 
@@ -103,6 +111,7 @@ func RunWithSSDs(n uint64, trace io.Writer) (Stats, error) {
 			p.far, p.others, p.mounts = true, 6, 2+w.Rng.IntN(2)
 		}
 		w.start()
+		p.lateSSDs = true
 		w.After(1500*seed.Ms, w.loseAnySSD)
 	})
 	if stats.SSDs.Undecidable > 0 {
@@ -113,7 +122,7 @@ func RunWithSSDs(n uint64, trace io.Writer) (Stats, error) {
 
 // useSSD is called when a process has opened its store.
 func (s *server) useSSD() {
-	if !s.w.plan.ssds {
+	if !s.w.plan.ssds || s.h.ssd.wait != nil {
 		return
 	}
 	s.h.ssd.alone = s.h.disk.CrashClone(sim.Oldest) // the log was replayed
@@ -147,12 +156,11 @@ func (h *serverHost) crashWith(fate ssdFate) {
 	if h.end(sim.Newest); h.ssd.alone == nil {
 		return
 	}
-	h.disk, h.ssd.alone = h.ssd.alone, nil
-	if fate == ssdMissing {
-		h.ssd.lost, h.ssd.absence = true, nil
-		w.stats.SSDs.Missing++
-	} else {
+	if fate == ssdOutdated {
+		h.disk, h.ssd.alone = h.ssd.alone, nil
 		w.stats.SSDs.Outdated++
+	} else {
+		h.withholdLog(fate)
 	}
 }
 
@@ -166,6 +174,8 @@ func (w *world) loseAnySSD() {
 	case h.run == nil || h.ssd.alone == nil || len(w.files) == 0:
 	case w.One(10):
 		h.failSSD()
+	case w.One(8) && w.whole():
+		w.blackout()
 	case w.needsNothingOf(h):
 		h.crashWith(ssdMissing)
 		w.later(h.start)
@@ -173,9 +183,14 @@ func (w *world) loseAnySSD() {
 	}
 }
 
+// whole reports whether no chunkserver lacks its log.
+func (w *world) whole() bool {
+	return !slices.ContainsFunc(w.servers, func(h *serverHost) bool { return h.ssd.closed() })
+}
+
 // needsNothingOf reports whether all chunkservers serve, and others have each chunk of one at the same version.
 func (w *world) needsNothingOf(h *serverHost) bool {
-	ok := len(w.cuts) == 0 && !slices.ContainsFunc(w.servers, func(o *serverHost) bool { return o.run == nil || o.ssd.lost })
+	ok := len(w.cuts) == 0 && !slices.ContainsFunc(w.servers, func(o *serverHost) bool { return o.run == nil }) && w.whole()
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {
 		holders := w.holders(&k)
 		ahead := slices.ContainsFunc(w.servers, func(o *serverHost) bool { return o.version(k.ID) > k.Version })
@@ -187,6 +202,7 @@ func (w *world) needsNothingOf(h *serverHost) bool {
 
 // discardSuspects does for a disk that has lost its log what package chunkd does. Until then the disk is being opened.
 func (s *server) discardSuspects() {
+	s.awaitLog()
 	for ; s.h.ssd.lost; s.w.Sleep(s.w.Between(10*seed.Ms, 60*seed.Ms)) {
 		if h := (auditHost{orderHost{server: s, conn: s.leader}}); h.conn != nil && h.conn.Err() == nil {
 			n, _ := replica.DiscardSuspects(lostLogDisk{orderDisk{s}, s.ledger()}, h.Ask) // what fails is tried again
@@ -201,6 +217,8 @@ type lostLogDisk struct {
 	orderDisk
 	replica.Ledger
 }
+
+func (d lostLogDisk) Writer() chunk.Server { return d.h.id }
 
 func (d lostLogDisk) MakeEmpty(ids []chunk.ID) error {
 	if u := d.w.unwritten; u != nil {

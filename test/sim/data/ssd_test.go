@@ -30,7 +30,7 @@ func eachWriter(t *testing.T, l ssdLoss, named bool) {
 	t.Helper()
 	for l.writer = range writerStates {
 		for _, l.fresh = range []bool{false, true} {
-			if s := playSSDLoss(t, l).SSDs; s.Named > 0 != named || s.Missing+s.Outdated == 0 {
+			if s := playSSDLoss(t, l).SSDs; s.Named > 0 != named || s.Missing+s.Outdated+s.Late == 0 {
 				t.Errorf("%+v: %+v", l, s)
 			}
 		}
@@ -39,6 +39,18 @@ func eachWriter(t *testing.T, l ssdLoss, named bool) {
 
 func TestSSDIsMissing(t *testing.T) {
 	eachWriter(t, ssdLoss{class: twoCopies, fate: ssdMissing}, false)
+}
+
+func TestAllSSDsAreLateAfterAPowerCut(t *testing.T) {
+	eachWriter(t, ssdLoss{class: twoCopies, fate: ssdLate, all: true, blackout: true}, false)
+}
+
+func TestSSDOfTheOnlyCopyIsLate(t *testing.T) {
+	eachWriter(t, ssdLoss{class: oneCopy, fate: ssdLate, all: true}, false)
+}
+
+func TestOneSSDIsMissingAfterAPowerCut(t *testing.T) {
+	eachWriter(t, ssdLoss{class: twoCopies, fate: ssdMissing, blackout: true}, false)
 }
 
 func TestSSDIsOutdatedByAMoment(t *testing.T) {

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/varvefs/varve/engine/sim"
@@ -60,6 +61,8 @@ func (s *site) drawSSDLoss() ssdLoss {
 		fresh: s.One(2), writer: writerState(s.Rng.IntN(int(writerStates))), fate: ssdMissing, failover: s.One(3),
 	}
 	switch what := s.Rng.IntN(6); {
+	case s.One(3):
+		l.fate, l.all, l.blackout, l.degraded = ssdLate, true, what > 0, s.One(3)
 	case l.class == oneCopy:
 		l.blackout = what == 0
 	case what < 2:
@@ -85,6 +88,9 @@ func (s *site) loseSSDs(l ssdLoss) *record {
 	if l.writer == writerDies {
 		s.mount.kill()
 	}
+	if l.fate == ssdLate { // all chunkservers are alike
+		victims = s.running()
+	}
 	for _, h := range s.members(victims) {
 		h.crashWith(l.fate)
 	}
@@ -103,9 +109,12 @@ func (s *site) loseSSDs(l ssdLoss) *record {
 			h.powerOn()
 		}
 	}
-	if victims == holders {
+	if victims == holders && l.fate != ssdLate {
 		s.awaitWholeOrNamed(r)
-	} else if s.checkFile(r); s.One(2) {
+		return r
+	}
+	s.await(s.stillClosed)
+	if s.checkFile(r); s.One(2) {
 		s.must("write", s.change(r))
 	}
 	return r
@@ -154,6 +163,16 @@ func (s *site) stillOpen() string {
 	return ""
 }
 
+// stillClosed describes a chunkserver whose disk does not serve; "": there is none.
+func (s *site) stillClosed() string {
+	for _, h := range s.servers {
+		if h.run == nil || h.ssd.closed() {
+			return h.name + " does not serve"
+		}
+	}
+	return ""
+}
+
 // restartAfter starts the chunkservers that have crashed, with whatever else fails meanwhile.
 func (s *site) restartAfter(l ssdLoss, victims hostSet) {
 	if l.blackout {
@@ -191,18 +210,22 @@ func (s *site) checkUnreadable(r *record) {
 	}
 }
 
-// awaitWholeOrNamed is for a file all of whose copies may have lost writes. If it is named as missing, the user repairs it.
+// awaitWholeOrNamed is for a file all of whose copies may have lost writes. If the disks go on waiting, the operator is warned
+// of the file and discards their logs. If it is then named as missing, without any program's help, the user repairs it.
 func (s *site) awaitWholeOrNamed(r *record) {
 	s.closeFiles()
-	s.checkUnreadable(r)
-	s.await(func() string {
-		if slices.ContainsFunc(s.servers, func(h *serverHost) bool { return h.run == nil || h.ssd.lost }) || s.stored(r).Lease != 0 {
-			return "the lease has not ended: " + s.describe(r)
-		}
-		return ""
-	})
+	if s.One(2) {
+		s.checkUnreadable(r)
+	}
+	s.Sleep(4 * sessionLease)
+	warned := s.discardLogs(r)
+	s.await(s.stillClosed)
 	s.Sleep(noticed)
-	if !s.isMissing(r) {
+	named := s.isMissing(r)
+	if named && !warned {
+		s.Failf("%v is missing, and the operator was not warned", r)
+	}
+	if !named {
 		s.checkFile(r)
 		return
 	}
@@ -224,4 +247,30 @@ func (s *site) isMissing(r *record) bool {
 	list, err := order[wire.MissingList](s.tool, wire.AskMissing, &wire.PartArgs{})
 	s.must("missing", err)
 	return slices.ContainsFunc(list.Chunks, func(f wire.MissingChunk) bool { return f.Ino == uint64(r.ino) })
+}
+
+// discardLogs is 'varve disk discard-log --all --force'. It reports whether that has named a file as at risk.
+func (s *site) discardLogs(r *record) (warned bool) {
+	s.await(func() string {
+		for from := uint64(0); ; {
+			list, err := order[wire.MissingList](s.tool, wire.AskLogRisks, &wire.PartArgs{From: from})
+			if err != nil {
+				return "the risks are not known: " + err.Error()
+			}
+			warned = warned || slices.ContainsFunc(list.Chunks, func(f wire.MissingChunk) bool { return f.Ino == uint64(r.ino) })
+			if from = list.Next; from == 0 {
+				break
+			}
+		}
+		complaint := ""
+		for _, h := range s.servers {
+			if h.ssd.wait != nil {
+				h.ssd.wait.forced, complaint = true, h.name+" has waited for its log"
+				args := wire.DiscardLogsArgs{Server: h.id.String(), Disks: []string{fmt.Sprintf("%016x", uint64(h.id))}}
+				_, _ = order[wire.Empty](s.tool, wire.AskDiscardLogs, &args) // what fails is tried again
+			}
+		}
+		return complaint
+	})
+	return warned
 }

@@ -98,9 +98,10 @@ type plan struct {
 	credentials int        // that the mounts but the first share; 0: they have the cluster key
 	log         seed.Nanos // that a write of the changelog takes longer
 
-	ruinous bool   // disks are damaged, set back and filled: data may be lost, and truth.go does not apply
-	ssds    bool   // chunkservers have them: see ssd.go
-	room    uint64 // bytes of a chunkserver's disk; 0: plenty
+	ruinous  bool   // disks are damaged, set back and filled: data may be lost, and truth.go does not apply
+	ssds     bool   // chunkservers have them: see ssd.go
+	lateSSDs bool   // blackouts may delay all SSDs; a site does that itself
+	room     uint64 // bytes of a chunkserver's disk; 0: plenty
 
 	names    int  // that a mount may cache; 0: any number
 	padding  int  // further names in the first directory, so that a contended one keeps D

@@ -19,7 +19,7 @@ import (
 func DiskCommand() *cobra.Command {
 	c := &cobra.Command{Use: "disk", Short: "list the disks of all chunkservers; label, drain or forget one"}
 	c.AddCommand(diskListCommand(), drainableDisk.drainCommand(), drainableDisk.undrainCommand(), diskForgetCommand())
-	c.AddCommand(diskLabelCommand())
+	c.AddCommand(diskLabelCommand(), discardLogCommand())
 	return c
 }
 
@@ -84,7 +84,7 @@ func printDisks(out io.Writer, st *wire.Status) error {
 		if d.Drain != "" {
 			state += " (" + d.Drain + ")"
 		}
-		if d.Error != "" && d.State != wire.DiskOpening {
+		if d.Error != "" && (d.State != wire.DiskOpening || d.AwaitsLog) {
 			state += ": " + output.Escape(d.Error)
 		}
 		figures, scrub := "-\t-\t-\t-", "-"

@@ -1,0 +1,173 @@
+package chunks
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// awaitLog starts a chunkserver again whose disk waits for its log.
+func (s *fakeServer) awaitLog() {
+	if s.conn.err == nil {
+		s.die()
+	}
+	d := &s.reg.Disks[0]
+	d.Failed, d.Opening, d.Awaits = true, true, wire.AwaitedLog{ID: 77, Writer: s.reg.Server}
+	_, err := s.register()
+	s.c.must(err)
+}
+
+// findWhole answers for such a disk.
+func (s *fakeServer) findWhole(m *wire.FindWhole, reply *wire.WholeReply) {
+	for _, k := range m.Copies {
+		if have := s.copies[k.Chunk]; have != nil && have.version >= k.Version && !have.doubted {
+			reply.Chunks = append(reply.Chunks, k.Chunk)
+		}
+	}
+}
+
+// wantRisks checks which chunks are at risk, and that logs are discarded only if none is.
+func (c *cluster) wantRisks(want ...chunk.ID) {
+	c.t.Helper()
+	c.pass(3 * time.Second)
+	var got []chunk.ID
+	for at, more := uint64(0), true; more; more = at != 0 {
+		c.Logs.Risks(at, func(risks []chunk.ID, next uint64, err error) {
+			c.must(err)
+			got, at = append(got, risks...), next
+		})
+		c.host.Run()
+	}
+	if discarded := c.ordered(wire.KindDiscardLogs) > 0; !slices.Equal(got, want) || discarded != (len(want) == 0) {
+		c.t.Fatalf("at risk are %v, want %v; logs are discarded: %t", got, want, discarded)
+	}
+}
+
+func (c *cluster) members(loc wire.ChunkLoc) (a, b *fakeServer) {
+	return c.server(loc.Replicas[0].Server), c.server(loc.Replicas[1].Server)
+}
+
+func TestOneLostLogNeedsNoOperator(t *testing.T) {
+	for _, failover := range []bool{false, true} {
+		c := newCluster(t, 2)
+		c.store()
+		ino, _ := c.store()
+		c.write(c.lease(Mount{}, ino))
+		_, fresh := c.create()
+		c.write(fresh)
+		if c.server(1).die(); failover {
+			c.leadAnew()
+		}
+		c.server(1).awaitLog()
+		c.wantRisks()
+		e := c.host.Events[len(c.host.Events)-1]
+		if len(c.host.preempted) > 0 || e.Kind != wire.EventServerSSDLost || e.Text != wire.OtherCopiesHaveIt {
+			t.Errorf("writers of %v are disturbed, or the event is %+v", c.host.preempted, e)
+		}
+	}
+}
+
+func TestLogsWaitForTheOtherCopy(t *testing.T) {
+	for name, lose := range map[string]func(*fakeServer, chunk.ID){
+		"open":   func(s *fakeServer, id chunk.ID) { s.copies[id].doubted = true },
+		"absent": func(s *fakeServer, id chunk.ID) { delete(s.copies, id) },
+		"older":  func(s *fakeServer, id chunk.ID) { s.copies[id].version = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 2)
+			c.store() // whole on the hard disks
+			_, loc := c.store()
+			a, b := c.members(loc)
+			lose(a, loc.Chunk)
+			b.die()
+			a.awaitLog()
+			c.wantRisks(loc.Chunk)
+			b.join()
+			c.wantRisks()
+		})
+	}
+}
+
+func TestWholeCopyOnAnotherWaitingDisk(t *testing.T) {
+	c := newCluster(t, 3)
+	c.store()
+	for _, s := range c.servers {
+		s.awaitLog()
+	}
+	c.wantRisks()
+}
+
+func TestLeaseOnWaitingDisksIsEnded(t *testing.T) {
+	c := newCluster(t, 3)
+	ino, loc := c.create()
+	c.write(loc)
+	a, b := c.members(loc)
+	a.awaitLog()
+	b.awaitLog()
+	if c.wantRisks(loc.Chunk); !slices.Contains(c.host.preempted, ino) {
+		t.Error("the lease is not revoked")
+	}
+	args := &wire.DiscardLogsArgs{Server: a.reg.Addr, Disks: []string{DiskID(a.reg.Disks[0].ID)}}
+	_, err := await(c, func(done func(*wire.Empty, error)) { c.Logs.Discard(args, "anna", done) })
+	e := c.host.Events[len(c.host.Events)-1]
+	if c.must(err); a.orders[wire.KindDiscardLogs] != 1 || b.orders[wire.KindDiscardLogs] != 0 || e.By != "anna" {
+		t.Errorf("the orders are %v and %v, the event is %+v", a.orders, b.orders, e)
+	}
+}
+
+// TestCopyOutsideAnUnknownSet: a third copy proves nothing if the two that wait may have been the whole set.
+func TestCopyOutsideAnUnknownSet(t *testing.T) {
+	c := newCluster(t, 3)
+	ino, stored := c.store()
+	loc := c.lease(Mount{}, ino)
+	c.write(loc)
+	c.server(c.other(loc)).copies[loc.Chunk] = &fakeCopy{version: stored.Version}
+	a, b := c.members(loc)
+	a.die()
+	b.die()
+	c.leadAnew()
+	a.awaitLog()
+	b.awaitLog()
+	c.wantRisks(loc.Chunk)
+}
+
+// TestSilentServerProvesNothing: it has lost its power, and the master has not noticed.
+func TestSilentServerProvesNothing(t *testing.T) {
+	c := newCluster(t, 2)
+	c.store()
+	c.server(2).silent = true
+	c.server(1).awaitLog()
+	if c.pass(time.Minute); c.ordered(wire.KindDiscardLogs) > 0 {
+		t.Error("the log is discarded")
+	}
+}
+
+// TestEmptiedLeaseIsNamed: no program has to ask for a file that was open when all its logs were lost.
+func TestEmptiedLeaseIsNamed(t *testing.T) {
+	c := newCluster(t, 2)
+	c.create() // and never written
+	ino, loc := c.create()
+	for _, s := range c.servers {
+		s.copies[loc.Chunk] = &fakeCopy{}
+	}
+	c.leadAnew()
+	c.pass(2 * time.Second)
+	var named []chunk.ID
+	c.Census.MissingFrom(0, func(id chunk.ID, _ wire.MissingChunk) bool {
+		named = append(named, id)
+		return true
+	})
+	if n := c.Census.Counts().Missing; n != 1 || !slices.Equal(named, []chunk.ID{loc.Chunk}) {
+		t.Errorf("%d chunks are missing, and %v named", n, named)
+	}
+	if got := slices.Compact(c.host.preempted); len(got) != 1 || got[0] != ino {
+		t.Errorf("the leases of %v are revoked", got)
+	}
+	_, err := await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, pipeline.Request{}, done) })
+	wantCode(t, "filerepair before the end of the lease", err, status.Again)
+}
