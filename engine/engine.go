@@ -131,6 +131,21 @@ type Trimmer interface {
 	Trim(off, n int64) error
 }
 
+// Allocated is a [File] whose space may differ from its size.
+type Allocated interface {
+	// Allocated is the bytes by which the free space of its disk would grow without the file.
+	Allocated() (int64, error)
+}
+
+// Contiguous is a [Disk] whose files are one range of a device each, which Create has to overwrite with zeros.
+type Contiguous interface {
+	// CreateUncleared is Create for a file that may at first hold whatever its range has held before.
+	CreateUncleared(name string, size int64) (File, error)
+
+	// FreeRanges returns the bytes of each range that no file has.
+	FreeRanges() []int64
+}
+
 // Disk is a set of files on one device. All methods may be called from several
 // goroutines.
 type Disk interface {
@@ -183,8 +198,9 @@ func (e *IOError) Unwrap() error { return e.Err }
 func Do(f File, kind Kind, buf []byte, off int64) error {
 	c := calls.Get().(*call)
 	c.op.Kind, c.op.Buf, c.op.Off = kind, buf, off
+	c.done.Add(1)
 	f.Submit(c.ops[:]...)
-	<-c.done
+	c.done.Wait()
 	err := c.op.Err
 	c.op.Buf, c.op.Err = nil, nil
 	calls.Put(c)
@@ -194,13 +210,13 @@ func Do(f File, kind Kind, buf []byte, off int64) error {
 // call is what Do needs, kept together so that Do makes no garbage.
 type call struct {
 	op   Op
-	ops  [1]*Op // the op, as Submit wants it
-	done chan struct{}
+	ops  [1]*Op         // the op, as Submit wants it
+	done sync.WaitGroup // a channel could not pass from one bubble of testing/synctest to the next
 }
 
 var calls = sync.Pool{New: func() any {
-	c := &call{done: make(chan struct{}, 1)}
-	c.op.Done = func(*Op) { c.done <- struct{}{} }
+	c := new(call)
+	c.op.Done = func(*Op) { c.done.Done() }
 	c.ops[0] = &c.op
 	return c
 }}

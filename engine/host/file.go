@@ -47,6 +47,17 @@ func (f *File) Name() string { return f.name }
 // Size is the file's length in bytes.
 func (f *File) Size() int64 { return f.size }
 
+// Allocated is the bytes of the file's blocks; see [engine.Allocated]. On ZFS a new file has none.
+func (f *File) Allocated() (bytes int64, err error) {
+	err = f.within(0, 0, func(_, _ int64) error {
+		var st unix.Stat_t
+		err := unix.Fstat(f.fd, &st)
+		bytes = st.Blocks * 512
+		return err
+	})
+	return bytes, err
+}
+
 // Fd is the descriptor. It may be used only between Enter and Leave.
 func (f *File) Fd() int { return f.fd }
 

@@ -24,6 +24,9 @@ func (f *File) Name() string { return f.name }
 // Size is the file's length in bytes.
 func (f *File) Size() int64 { return f.size }
 
+// Allocated is the size, rounded up to the unit of places; see [engine.Allocated].
+func (f *File) Allocated() (int64, error) { return roundUp(f.size), nil }
+
 // ReadAt fills buf from off.
 func (f *File) ReadAt(buf []byte, off int64) error {
 	if !f.gate.Enter(1) {

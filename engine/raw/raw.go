@@ -18,7 +18,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"sync"
 	"syscall"
 
 	"github.com/varvefs/varve/engine"
@@ -39,7 +38,7 @@ type Disk struct {
 	cfg Config
 	dev engine.File
 
-	mu     sync.Mutex
+	mu     lock
 	table  Table
 	turn   int // copy to write first: never the only whole one
 	doubt  error
@@ -49,9 +48,17 @@ type Disk struct {
 }
 
 var (
-	_ engine.Disk = (*Disk)(nil)
-	_ engine.File = (*File)(nil)
+	_ engine.Disk       = (*Disk)(nil)
+	_ engine.Contiguous = (*Disk)(nil)
+	_ engine.File       = (*File)(nil)
 )
+
+// lock is a mutex that is held during I/O. With a sync.Mutex, the clock of testing/synctest would stand still while a
+// goroutine waits for it.
+type lock chan struct{}
+
+func (l lock) Lock()   { l <- struct{}{} }
+func (l lock) Unlock() { <-l }
 
 // clearer is a device that can make a range read as zeros by itself.
 type clearer interface{ Clear(off, n int64) error }
@@ -62,7 +69,7 @@ func Open(cfg Config) (*Disk, error) {
 	if cfg.Do == nil {
 		cfg.Do = engine.Do
 	}
-	d := &Disk{cfg: cfg, dev: cfg.Device, open: map[*File]struct{}{}, gone: map[*File]struct{}{}}
+	d := &Disk{cfg: cfg, dev: cfg.Device, mu: make(lock, 1), open: map[*File]struct{}{}, gone: map[*File]struct{}{}}
 	t, whole, err := read(cfg.Device)
 	if errors.Is(err, ErrBlank) {
 		t, err = fresh(cfg.Device.Size())
@@ -124,16 +131,26 @@ func (d *Disk) Backend() string { return d.cfg.Backend + "-raw" }
 
 // Create makes a file of zeros; see [engine.Disk].
 func (d *Disk) Create(name string, size int64) (engine.File, error) {
+	return d.createWith(name, size, d.clear)
+}
+
+// CreateUncleared makes a file by writing the table alone; see [engine.Contiguous].
+func (d *Disk) CreateUncleared(name string, size int64) (engine.File, error) {
+	return d.createWith(name, size, func(_, _ int64) error { return nil })
+}
+
+// createWith makes a file, whose range is given to prepare before the table names it.
+func (d *Disk) createWith(name string, size int64, prepare func(off, n int64) error) (engine.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f, err := d.create(name, size)
+	f, err := d.create(name, size, prepare)
 	if err != nil {
 		return nil, d.fail("create", name, err)
 	}
 	return f, nil
 }
 
-func (d *Disk) create(name string, size int64) (*File, error) {
+func (d *Disk) create(name string, size int64, prepare func(off, n int64) error) (*File, error) {
 	if d.closed {
 		return nil, engine.ErrClosed
 	}
@@ -151,7 +168,7 @@ func (d *Disk) create(name string, size int64) (*File, error) {
 		return nil, syscall.ENOSPC
 	}
 	e := Entry{Name: name, Off: at, Size: size}
-	if err := d.clear(at, size); err != nil {
+	if err := prepare(at, size); err != nil {
 		return nil, err
 	}
 	t := d.table
@@ -265,15 +282,28 @@ func (d *Disk) Space() (total, free uint64, err error) {
 	if d.closed {
 		return 0, 0, d.fail("measure", "", engine.ErrClosed)
 	}
-	at, size := d.table.first(), d.dev.Size()&^(unit-1)
-	left := size - at
-	for _, e := range d.taken() {
-		if e.Off >= at { // several handles of a removed file have one place
-			left -= e.end() - e.Off
-			at = e.end()
-		}
+	for _, n := range d.freeRanges() {
+		free += uint64(n)
 	}
-	return uint64(d.dev.Size()), uint64(max(left, 0)), nil
+	return uint64(d.dev.Size()), free, nil
+}
+
+// FreeRanges returns the bytes of each range that no file has; see [engine.Contiguous].
+func (d *Disk) FreeRanges() []int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.freeRanges()
+}
+
+func (d *Disk) freeRanges() (ranges []int64) {
+	at := d.table.first()
+	for _, e := range append(d.taken(), Entry{Off: d.dev.Size() &^ (unit - 1)}) {
+		if e.Off > at {
+			ranges = append(ranges, e.Off-at)
+		}
+		at = max(at, e.end()) // several handles of a removed file have one place
+	}
+	return ranges
 }
 
 // Close closes the files that are still open and then the device. A second Close returns

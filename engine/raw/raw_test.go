@@ -327,3 +327,22 @@ func (m memory) ReadAt(b []byte, off int64) error {
 	copy(b, m[off:])
 	return nil
 }
+
+func TestCreateUnclearedWritesOnlyTheTable(t *testing.T) {
+	const mib = 1 << 20
+	medium := sim.New(sim.Config{})
+	device, err := medium.Create("device", deviceSize)
+	must(t, err)
+	d, err := raw.Open(raw.Config{Device: device})
+	must(t, err)
+	first, err := d.CreateUncleared("first", 10*mib-engine.Align)
+	must(t, err)
+	_, err = d.CreateUncleared("second", 40*mib)
+	must(t, err)
+	taken, err := first.(engine.Allocated).Allocated()
+	must(t, errors.Join(err, first.Close(), d.Remove("first")))
+	if n := medium.Stats().BytesWritten; n > mib || taken != 10*mib || !slices.Equal(d.FreeRanges(), []int64{10 * mib, 12 * mib}) {
+		t.Errorf("%d bytes were written; the first file took %d, and the free ranges are %v", n, taken, d.FreeRanges())
+	}
+	must(t, d.Close())
+}
