@@ -121,7 +121,8 @@ type Store struct {
 
 	superMu     sync.Mutex // orders changes of the superblock; taken before mu
 	superFile   engine.File
-	superClosed bool // guarded by superMu
+	superClosed bool   // guarded by superMu
+	superFormat uint32 // the highest that a copy may have; guarded by superMu
 
 	mu          sync.Mutex
 	changed     *sync.Cond // frames done, segments freed, reads done
@@ -362,7 +363,21 @@ func (s *Store) changeSuper(change func(*super)) error {
 	s.mu.Lock()
 	p := s.super
 	s.unlock()
+	before := p.format()
 	change(&p)
+	s.superFormat = max(s.superFormat, before, p.format())
+	err := s.writeSuper(p)
+	if err == nil && p.format() < s.superFormat { // an earlier release refuses a disk if any copy has a later format
+		p.generation++
+		if err = s.writeSuper(p); err == nil {
+			s.superFormat = p.format()
+		}
+	}
+	return err
+}
+
+// writeSuper writes the generation after that of p, which replaces two of the four copies. superMu is held.
+func (s *Store) writeSuper(p super) error {
 	p.generation++
 	err := p.write(s.superFile, s.step)
 	for noRoom(err) {
