@@ -2,7 +2,6 @@ package chunkd
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/varvefs/varve/internal/checks"
@@ -13,8 +12,8 @@ import (
 // failures lists the health checks that fail, of the server and of its disks that serve.
 func (s *Server) failures() []checks.Failure {
 	list := s.checks.Failures()
-	if err := s.ssd.failure(); err != nil {
-		list = append(list, checks.Failure{Kind: checks.SSD, Disk: s.ssd.path, Cause: fmt.Sprintf("%.250s", err)})
+	if s.ssd != nil {
+		list = append(list, s.ssd.Failures(s.cfg.SSD)...)
 	}
 	for _, d := range s.shelf.all() {
 		for _, f := range d.checks.Failures() {

@@ -11,8 +11,10 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/blockcache"
+	"github.com/varvefs/varve/internal/ssd"
 	"github.com/varvefs/varve/internal/wal"
 
 	"github.com/varvefs/varve/link"
@@ -87,8 +89,11 @@ type Config struct {
 	opening      func(dir string) // for tests: called before a store is opened
 	strangerTime time.Duration    // for which a connection lives whose credential shows no token; default 10 s
 	logFinder    *wal.Finder      // for tests: takes the place of the one that looks at the paths of SSDs
-	ssdDisk      engine.Disk      // for tests: takes the place of the directory SSD
-	ssdWait      time.Duration    // longest wait of Start for the SSD; default 15 s
+	ssdAt        ssd.Location     // for tests: takes the place of the path SSD
+	ssdWait      time.Duration    // longest wait of Start for a mistake in the SSD's settings to show; default 1 s
+
+	// openDisk opens one of Dirs; tests replace it.
+	openDisk func(dir, backend string, log *slog.Logger) (engine.Disk, error)
 
 	// Keys takes the place of Key, and follows a change of the cluster key.
 	Keys *auth.Keyring
@@ -144,6 +149,9 @@ func (c Config) withDefaults() (Config, error) {
 		c.Metrics = metrics.NewSet()
 	}
 	c.Lanes, c.Rebalance = max(c.Lanes, 1), min(c.Rebalance, 100)
+	if c.openDisk == nil {
+		c.openDisk = open.Open
+	}
 	if c.Backend == "" {
 		c.Backend = "auto"
 	}
@@ -157,7 +165,7 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.DialTimeout, 2*time.Second)
 	def(&c.StopTimeout, 3*time.Second)
 	def(&c.strangerTime, 10*time.Second)
-	def(&c.ssdWait, 15*time.Second)
+	def(&c.ssdWait, time.Second)
 	return c, nil
 }
 

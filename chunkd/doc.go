@@ -12,7 +12,7 @@
 //   - shelf: the disks; which one has a chunk, what happens when one fails, is slow, or comes back.
 //     Its placer draws the disk for a new chunk.
 //     Its roles say which disks drain, and what labels each has.
-//   - ssd: the SSD that serves the hard disks as log and cache.
+//   - ssdPath: where package ssd finds the SSD that serves the hard disks as log and cache.
 //   - transfer: copies chunks from one disk to another, for a master's order or for the rebalancer.
 //   - recoder: gives package recode the disks and the other chunkservers, for one order. The buffers of all such orders
 //     share a budget.

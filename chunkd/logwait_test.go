@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/ssd"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -35,7 +36,7 @@ func cutPower(t *testing.T, device bool) *crashed {
 	c.cfg = ssdConfig(t, c.master)
 	if c.cfg.SSD = filepath.Join(c.cfg.SSD, "ssd0"); device {
 		must(t, os.WriteFile(c.cfg.SSD, nil, 0o600))
-		must(t, os.Truncate(c.cfg.SSD, 2*leastSSD))
+		must(t, os.Truncate(c.cfg.SSD, 2*ssd.MinSize))
 	} else {
 		must(t, os.Mkdir(c.cfg.SSD, 0o700))
 	}

@@ -100,11 +100,19 @@ func (k knownSSDs) file(path string) string {
 	return mountPoints(k).file(ssdNote + path)
 }
 
+// note is durable, with the mount points noted before it: the start after a power cut needs them.
 func (k knownSSDs) note(path string) error {
 	if k == "" {
 		return nil
 	}
-	return errors.Join(os.MkdirAll(string(k), 0o755), os.WriteFile(k.file(path), nil, 0o644))
+	if err := errors.Join(os.MkdirAll(string(k), 0o755), os.WriteFile(k.file(path), nil, 0o644)); err != nil {
+		return err
+	}
+	dir, err := os.Open(string(k))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // paths lists them.
@@ -116,6 +124,12 @@ func (k knownSSDs) paths() (list []string) {
 		}
 	}
 	return list
+}
+
+// has reports whether an SSD has served under this path.
+func (k knownSSDs) has(path string) bool {
+	_, err := os.Stat(k.file(path))
+	return k != "" && err == nil
 }
 
 // onlyOthers reports whether SSDs have served, and none under this path.

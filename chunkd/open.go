@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/ssd"
 	"github.com/varvefs/varve/segment"
 )
 
@@ -113,7 +114,7 @@ func makeDir(dir string) error {
 
 // openStore opens the store of a disk that was examined, or makes one for a server if the disk is fresh. It
 // gets the memory of one of so many disks.
-func (d *disk) openStore(cfg *Config, ssd *ssd, server segment.Identity, disks int, findLog findLog) error {
+func (d *disk) openStore(cfg *Config, shared *ssd.SSD, server segment.Identity, disks int, findLog findLog) error {
 	if cfg.opening != nil {
 		cfg.opening(d.path)
 	}
@@ -134,16 +135,12 @@ func (d *disk) openStore(cfg *Config, ssd *ssd, server segment.Identity, disks i
 		return err
 	}
 	cfg.Log.Info("kind of disk", "dir", d.path, "kind", medium, "why", why)
-	if cfg.SSD != "" && medium != engine.HDD {
-		cfg.Log.Warn("chunkd.ssd serves hard disks only; if this is one, set chunkd.disk-kind = \"hdd\"", "dir", d.path)
-	}
-	store, err := segment.Open(segment.Config{
+	store, err := segment.Open(useSSD(shared, d.path, segment.Config{
 		Medium: medium, Buffers: cfg.diskBuffers(disks), IndexCache: cfg.firstShare(disks), Cache: cfg.ReadCache,
 		Disk: d.eng, Limit: cfg.Limit, Share: cfg.Share, Scrub: cfg.Scrub, SlowAfter: cfg.SlowAfter, SegmentSize: segmentSize(cfg), ContainerSegments: cfg.ContainerSegments,
 		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create, Checks: &d.checks,
-		SSDCache: ssd.cache, WAL: ssd.logs,
 		FindWAL: findLog,
-	})
+	}))
 	if err != nil {
 		return datadir.Explain(err, d.path)
 	}

@@ -35,6 +35,9 @@ func (s *Server) Reload(dirs []string) error {
 	if err != nil {
 		return err
 	}
+	if s.ssd != nil {
+		s.ssd.Reload(dirs)
+	}
 	var closing sync.WaitGroup
 	for _, d := range dropped {
 		if !slices.Contains(dirs, d.path) {

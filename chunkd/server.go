@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/internal/chunkd/replica"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/internal/routes"
+	"github.com/varvefs/varve/internal/ssd"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -31,7 +32,7 @@ type Server struct {
 	log      *slog.Logger
 	met      *meters
 	shelf    *shelf
-	ssd      *ssd
+	ssd      *ssd.SSD // nil: the server has none
 	intake   intake
 	fence    *fence
 	mark     marker
@@ -75,37 +76,11 @@ type Server struct {
 // returns when data can be served (see Config.StartWait); whether a master has taken the server up is
 // what Ready tells.
 func Start(cfg Config) (*Server, error) {
-	dirs, err := parseDirs(cfg.Dirs)
-	if err == nil {
-		cfg.Dirs = dirs.paths()
-		cfg, err = cfg.withDefaults()
-	}
-	if err == nil {
-		err = cfg.checkSSD(dirs)
-	}
+	s, lc, err := openServer(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("chunkserver: %w", err)
+		return nil, err
 	}
-	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]damageKind)}
-	s.site.Store(&site{cfg.Rack, cfg.Labels})
-	s.guests = newGuests(cfg.strangerTime, cfg.Log)
-	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
-	s.fetched, s.recoding = buffer.NewGate(cfg.Memory), newBudget(s.recodeMemory)
-	s.orders.Places, s.copies.Places, s.digests.Places = orderLane, replicateLane, digestLane
-	s.kin.Places, s.changes.Places = replicateLane, replicateLane
-	s.sending = newBudget(func() int64 { return s.recodeMemory() / 2 })
-	s.ctx, s.stop = context.WithCancel(context.Background())
-	lc := link.Config{
-		Keys: cfg.Keys, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log,
-		Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom,
-	}
-	lc.Encrypt, lc.TLSOnly = cfg.Encrypt, s.tlsOnly.Load
-	for _, addr := range cfg.Masters { // before the disks, which may have news for them
-		s.agents = append(s.agents, &agent{s: s, addr: addr, link: lc, wake: make(chan struct{}, 1)})
-	}
-	if err := s.openDisks(dirs); err != nil {
-		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.closeDisks())
-	}
+	cfg = s.cfg
 	cfg.Metrics.GetOrCreateGauge("varve_chunkd_write_backlog_bytes", func() float64 { return float64(s.backlog.held()) })
 	cfg.Metrics.GetOrCreateGauge("varve_chunkd_recode_buffer_bytes", func() float64 { return float64(s.recoding.inUse()) })
 	cfg.Metrics.GetOrCreateGauge(fmt.Sprintf(`varve_chunkd_info{server="%v"}`, s.ID()), func() float64 { return 1 })
@@ -141,6 +116,42 @@ func Start(cfg Config) (*Server, error) {
 	s.wg.Go(func() { s.health.Run(s.ctx) })
 	s.wg.Go(func() { s.routes.Run(s.ctx, routesEvery) })
 	return s, nil
+}
+
+// openServer is the part of Start that needs no network. It also returns the settings for the connections to masters.
+func openServer(cfg Config) (_ *Server, lc link.Config, err error) {
+	dirs, err := parseDirs(cfg.Dirs)
+	if err == nil {
+		cfg.Dirs = dirs.paths()
+		cfg, err = cfg.withDefaults()
+	}
+	if err == nil {
+		err = cfg.checkSSD(dirs)
+	}
+	if err != nil {
+		return nil, lc, fmt.Errorf("chunkserver: %w", err)
+	}
+	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]damageKind)}
+	s.site.Store(&site{cfg.Rack, cfg.Labels})
+	s.guests = newGuests(cfg.strangerTime, cfg.Log)
+	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
+	s.fetched, s.recoding = buffer.NewGate(cfg.Memory), newBudget(s.recodeMemory)
+	s.orders.Places, s.copies.Places, s.digests.Places = orderLane, replicateLane, digestLane
+	s.kin.Places, s.changes.Places = replicateLane, replicateLane
+	s.sending = newBudget(func() int64 { return s.recodeMemory() / 2 })
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	lc = link.Config{
+		Keys: cfg.Keys, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log,
+		Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom,
+	}
+	lc.Encrypt, lc.TLSOnly = cfg.Encrypt, s.tlsOnly.Load
+	for _, addr := range cfg.Masters { // before the disks, which may have news for them
+		s.agents = append(s.agents, &agent{s: s, addr: addr, link: lc, wake: make(chan struct{}, 1)})
+	}
+	if err := s.openDisks(dirs); err != nil {
+		return nil, lc, errors.Join(fmt.Errorf("chunkserver: %w", err), s.closeDisks())
+	}
+	return s, lc, nil
 }
 
 // Addr is where data is served.

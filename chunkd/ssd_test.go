@@ -4,15 +4,17 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/internal/blockcache"
 	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/ssd"
+	"github.com/varvefs/varve/internal/ssd/ssdtest"
 	"github.com/varvefs/varve/internal/ssdcache"
 	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/wire"
@@ -21,7 +23,8 @@ import (
 // ssdConfig is a server with a hard disk and an SSD.
 func ssdConfig(t *testing.T, m *testMaster) Config {
 	cfg := testConfig(t, m)
-	cfg.DiskKind, cfg.SSD, cfg.SSDSize = "hdd", t.TempDir(), leastSSD
+	cfg.DiskKind, cfg.SSD, cfg.SSDSize = "hdd", t.TempDir(), ssd.MinSize
+	cfg.ssdWait = time.Minute
 	return cfg
 }
 
@@ -51,7 +54,6 @@ func TestSSDRefusals(t *testing.T) {
 		"smaller chunkd.ssd-size":  func(c *Config) { c.SSDSize = 1 << 60 },
 		"is in chunkd.dirs, too":   func(c *Config) { c.SSD = c.Dirs[0] + "/" },
 		"of chunkd.dirs":           func(c *Config) { c.SSD, c.Dirs = link, stopped.Dirs },
-		"another name before":      func(c *Config) { c.SSD, c.State = running.SSD+"x", running.State },
 		"is a file of":             func(c *Config) { c.SSD = filepath.Join(stopped.Dirs[0], "superblock") },
 		"holds a store":            func(c *Config) { c.SSD = stopped.Dirs[0] },
 		"in use by another proces": func(c *Config) { c.SSD = running.SSD },
@@ -75,15 +77,20 @@ func TestSSDRefusals(t *testing.T) {
 	}
 }
 
-// stuckDisk does not list its files until a channel is closed.
-type stuckDisk struct {
-	engine.Disk
-	until <-chan struct{}
+// deviceImage makes a file that stands for a device.
+func deviceImage(t *testing.T, size int64) string {
+	path := filepath.Join(t.TempDir(), "device")
+	must(t, errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, size)))
+	return path
 }
 
-func (d stuckDisk) List() ([]string, error) {
-	<-d.until
-	return d.Disk.List()
+// awaitSSD waits for a state of a server's SSD, in which its first disk has a log or not.
+func awaitSSD(t *testing.T, s *Server, state checks.SSDState) {
+	t.Helper()
+	eventually(t, "the SSD is "+string(state), func() bool {
+		use := s.ssdUse()
+		return use.State == state && (use.LogSize > 0) == (state == checks.SSDOK)
+	})
 }
 
 func TestStartWithoutItsSSD(t *testing.T) {
@@ -92,23 +99,25 @@ func TestStartWithoutItsSSD(t *testing.T) {
 		"no such directory": func(c *Config) { c.SSD += "/gone" },
 		"nothing is mounted": func(c *Config) {
 			c.State = t.TempDir()
-			if err := os.WriteFile(mountPoints(c.State).file(c.SSD), nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.WriteFile(mountPoints(c.State).file(c.SSD), nil, 0o600))
 		},
-		"it is full": func(c *Config) { c.ssdDisk, c.SSDSize = sim.New(sim.Config{Capacity: 1 << 20}), 0 },
-		"mount the SSD": func(c *Config) {
-			c.SSD, c.State = c.SSD+"/died", t.TempDir()
-			if err := knownSSDs(c.State).note(c.SSD); err != nil {
-				t.Fatal(err)
-			}
+		"it is full": func(c *Config) { c.ssdAt, c.SSDSize = ssdtest.At(ssdtest.NewDrive(1<<20, false)), 0 },
+		"another name before": func(c *Config) {
+			c.State = t.TempDir()
+			must(t, knownSSDs(c.State).note(c.SSD))
+			c.SSD += "x"
 		},
-		"closed": func(c *Config) {
-			c.ssdDisk = sim.New(sim.Config{})
-			_ = c.ssdDisk.Close()
+		"holds a store of chunks; names of devices change": func(c *Config) {
+			other := testConfig(t, nil)
+			other.Dirs = []string{deviceImage(t, 256<<20)}
+			must(t, startWith(t, other).Close())
+			c.SSD = other.Dirs[0]
 		},
-		"not open after": func(c *Config) {
-			c.ssdDisk, c.ssdWait = stuckDisk{sim.New(sim.Config{}), t.Context().Done()}, time.Millisecond
+		"locked); names of devices change": func(c *Config) {
+			other := ssdConfig(t, nil)
+			other.SSD = deviceImage(t, 128<<20)
+			startWith(t, other)
+			c.SSD = other.SSD
 		},
 	} {
 		cfg := ssdConfig(t, m)
@@ -116,79 +125,87 @@ func TestStartWithoutItsSSD(t *testing.T) {
 		s := startWith(t, cfg)
 		ready(t, s)
 		use(t, s).write(wire.Write{Chunk: 1, Create: true, Sync: true}, []byte("data"))
-		if why := ssdFailure(s); !strings.Contains(why, want) || !strings.Contains(why, cfg.SSD) {
-			t.Errorf("the server reports %q; want %q", why, want)
-		}
+		eventually(t, "the server reports "+want, func() bool {
+			why := ssdFailure(s)
+			return strings.Contains(why, want) && strings.Contains(why, cfg.SSD)
+		})
 	}
 }
 
-// TestRoomForLogs: the cache gets what the logs cannot use.
-func TestRoomForLogs(t *testing.T) {
-	for disks, want := range map[int]int64{1: 160 << 20, 12: 512 << 20, 36: 1 << 30} {
-		cfg := &Config{SSDSize: 8 << 30, Dirs: make([]string, disks), ssdDisk: roomy{sim.New(sim.Config{})}, SSDIndex: 1 << 16, Log: testLog}
-		d := new(ssd)
-		if err := errors.Join(d.open(cfg), d.close(time.Hour)); err != nil || d.logSize != want {
-			t.Errorf("%d disks: %d bytes for logs, want %d; error: %v", disks, d.logSize, want, err)
+func TestSSDComesAndGoes(t *testing.T) {
+	cfg := ssdConfig(t, nil)
+	cfg.SSD += "/late"
+	s := startWith(t, cfg)
+	awaitSSD(t, s, checks.SSDAbsent)
+	must(t, os.Mkdir(cfg.SSD, 0o700))
+	awaitSSD(t, s, checks.SSDOK)
+	logs := func() []string {
+		names, _ := filepath.Glob(filepath.Join(cfg.SSD, wal.FilePrefix+"*"))
+		return names
+	}
+	must(t, os.Remove(logs()[0]))
+	eventually(t, "the log is replaced, and that is reported", func() bool {
+		return len(logs()) == 1 && slices.ContainsFunc(s.failures(), func(f checks.Failure) bool { return f.Kind == checks.SSDDeletion })
+	})
+	must(t, os.Rename(cfg.SSD, cfg.SSD+".away"))
+	awaitSSD(t, s, checks.SSDAbsent)
+}
+
+func TestSmallerSSDInThePlaceOfAnother(t *testing.T) {
+	cfg := ssdConfig(t, nil)
+	cfg.SSD, cfg.SSDSize, cfg.State = deviceImage(t, 128<<20), 1<<30, t.TempDir()
+	for range 2 { // the first refusal does not make the path a known one
+		if s, err := Start(cfg); err == nil {
+			t.Fatalf("the server starts, and closes with %v", s.Close())
 		}
+	}
+	must(t, knownSSDs(cfg.State).note(cfg.SSD))
+	awaitSSD(t, startWith(t, cfg), checks.SSDOK)
+}
+
+// TestSparseCacheKeepsItsSize: on ZFS the file of the cache has no blocks until they are written.
+func TestSparseCacheKeepsItsSize(t *testing.T) {
+	cfg := ssdConfig(t, nil)
+	if err := syscall.Mount("ssd", cfg.SSD, "tmpfs", 0, "size=100m"); err != nil {
+		t.Skipf("mount: %v", err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(cfg.SSD, syscall.MNT_DETACH) })
+	const size = 60 << 20
+	cache := filepath.Join(cfg.SSD, "read-cache")
+	must(t, errors.Join(os.WriteFile(cache, nil, 0o600), os.Truncate(cache, size)))
+	cfg.SSDSize = 0
+	s := startWith(t, cfg)
+	eventually(t, "the cache serves", func() bool { return s.ssdUse().Cache.Limit > 0 })
+	if got := s.ssdUse().Cache.Limit; got != size {
+		t.Errorf("the cache has %d bytes, want %d", got, size)
 	}
 }
 
-// roomy is a disk that claims a terabyte.
-type roomy struct{ engine.Disk }
-
-func (roomy) Space() (total, free uint64, err error) { return 1 << 40, 1 << 40, nil }
-
-// spaceless is a disk that cannot tell its space.
-type spaceless struct{ engine.Disk }
-
-func (spaceless) Space() (total, free uint64, err error) { return 0, 0, syscall.EIO }
-
-func TestLogsOfAFaultySSDAreRead(t *testing.T) {
-	disk := sim.New(sim.Config{})
-	left, err := wal.New(disk, 0).Create(1, 1)
-	if err != nil {
-		t.Fatal(err)
+func TestReadOnlySSDStopsNoStart(t *testing.T) {
+	cfg := ssdConfig(t, nil)
+	if err := syscall.Mount("ssd", cfg.SSD, "tmpfs", 0, ""); err != nil {
+		t.Skipf("mount: %v", err)
 	}
-	d, err := openSSD(&Config{SSD: "/ssd", ssdDisk: spaceless{disk}, ssdWait: time.Hour, Log: testLog})
-	if err != nil || d.failure() == nil || d.logs.Err() == nil {
-		t.Fatalf("it is refused or in use: %v", err)
-	}
-	if _, err := d.logs.Read(wal.Wanted{Disk: 1, ID: left.ID(), From: 1}); errors.Join(err, d.close(time.Hour)) != nil {
-		t.Error(err)
-	}
+	t.Cleanup(func() { _ = syscall.Unmount(cfg.SSD, syscall.MNT_DETACH) })
+	must(t, os.WriteFile(filepath.Join(cfg.SSD, wal.FilePrefix+"1"), nil, 0o600))
+	must(t, syscall.Mount("", cfg.SSD, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	s := startWith(t, cfg)
+	awaitSSD(t, s, checks.SSDReadOnly)
+	must(t, syscall.Mount("", cfg.SSD, "", syscall.MS_REMOUNT, ""))
+	must(t, s.Reload(cfg.Dirs))
+	awaitSSD(t, s, checks.SSDOK)
 }
 
-func TestSSDSizes(t *testing.T) {
-	const mib = 1 << 20
-	for _, c := range []struct{ capacity, own, setting, want int64 }{
-		{capacity: 1000 * mib, want: 800 * mib},
-		{capacity: 1000 * mib, own: 200 * mib, want: 800 * mib},
-		{capacity: 1000 * mib, own: 200 * mib, setting: 1000 * mib, want: 1000 * mib},
-		{capacity: 200 * mib, own: 200 * mib, setting: 800 * mib, want: 200 * mib},
-	} {
-		d := ssd{disk: sim.New(sim.Config{Capacity: c.capacity})}
-		if c.own > 0 {
-			if _, err := d.disk.Create(logPrefix+"1", c.own); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got, err := d.size(&Config{SSDSize: uint64(c.setting), Log: testLog}); got != c.want || err != nil {
-			t.Errorf("%+v: %d bytes, %v", c, got, err)
-		}
-		_ = d.disk.Close()
-	}
-}
-
-// TestSSDInBeats follows an SSD from its first hits to its failure.
+// TestSSDInBeats follows an SSD from its first hits to its failure, and back.
 func TestSSDInBeats(t *testing.T) {
 	const size = 4 << 20
-	m, disk := newMaster(t), sim.New(sim.Config{})
+	m, drive := newMaster(t), ssdtest.NewDrive(1<<30, false)
 	memory, err := blockcache.New(64 << 20)
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg := ssdConfig(t, m)
-	cfg.ssdDisk, cfg.ReadCache, cfg.SSDIndex = disk, memory, 32<<20/ssdcache.BytesPerMemory+1
+	cfg.ssdAt, cfg.ReadCache, cfg.SSDIndex = ssdtest.At(drive), memory, 32<<20/ssdcache.BytesPerMemory+1
 	s := startWith(t, cfg)
 	ready(t, s)
 	u := use(t, s)
@@ -211,11 +228,13 @@ func TestSSDInBeats(t *testing.T) {
 	readUntil("the SSD has hits", func(d wire.SSDUse) bool {
 		return d.Path == cfg.SSD && !d.Failed && d.Cache.Hits > 0 && d.Cache.Limit == 32<<20 && d.Written > 0 && d.LogSize > 0
 	})
-	disk.Inject(sim.Fault{Effect: sim.Fail})
-	readUntil("it has failed", func(d wire.SSDUse) bool { return d.Failed && d.Cache.Bytes == 0 })
+	rule := drive.Medium.Inject(sim.Fault{Effect: sim.Fail})
+	readUntil("it has failed", func(d wire.SSDUse) bool { return d.Failed && d.State == checks.SSDFailed && d.Cache.Bytes == 0 })
 	if why := ssdFailure(s); !strings.Contains(why, "input/output error") {
 		t.Errorf("the server reports %q", why)
 	}
 	u.write(wire.Write{Chunk: 2, Create: true, Sync: true}, []byte("data"))
-	eventually(t, "the log is named", func() bool { return strings.Contains(ssdFailure(s), "the log has failed") })
+	rule.Lift()
+	must(t, s.Reload(cfg.Dirs))
+	readUntil("it is back", func(d wire.SSDUse) bool { return d.State == checks.SSDOK && d.Cache.Bytes > 0 && d.LogSize > 0 })
 }

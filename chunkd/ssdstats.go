@@ -1,29 +1,32 @@
 package chunkd
 
-import "github.com/varvefs/varve/wire"
+import (
+	"fmt"
+
+	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/wire"
+)
 
 // ssdUse is the state of the SSD, with the reads since the server's start; the zero value if there is none.
-func (s *Server) ssdUse() (use wire.SSDUse) {
-	d := s.ssd
-	if d.path == "" {
-		return use
+func (s *Server) ssdUse() wire.SSDUse {
+	if s.ssd == nil {
+		return wire.SSDUse{}
 	}
-	use.Path, use.Failed = d.path, d.failure() != nil
-	if d.cache != nil {
-		st, logs := d.cache.Stats(), d.logs.Stats()
-		use.Backlog, use.LogSize, use.Written = uint64(logs.Backlog), uint64(logs.Size), st.Written+uint64(logs.Written)
-		use.Cache = wire.CacheUse{
-			Bytes: st.Used, Limit: st.Size,
+	state, cache, logs := s.ssd.Health().State, s.ssd.Cache.Stats(), s.ssd.Logs.Stats()
+	return wire.SSDUse{
+		Path: s.cfg.SSD, State: state, Failed: state.Faulty(),
+		Backlog: uint64(logs.Backlog), LogSize: uint64(logs.Size), Written: cache.Written + uint64(logs.Written),
+		Cache: wire.CacheUse{
+			Bytes: cache.Used, Limit: cache.Size,
 			Hits:   s.met.set.GetOrCreateCounter("varve_segment_ssd_hits_total").Get(),
 			Misses: s.met.set.GetOrCreateCounter("varve_segment_ssd_misses_total").Get(),
-		}
+		},
 	}
-	return use
 }
 
 // publishSSD adds the metrics of an SSD.
 func (s *Server) publishSSD() {
-	if s.ssd.path == "" {
+	if s.ssd == nil {
 		return
 	}
 	for name, of := range map[string]func(wire.SSDUse) uint64{
@@ -35,7 +38,10 @@ func (s *Server) publishSSD() {
 	} {
 		s.met.set.GetOrCreateGauge(name, func() float64 { return float64(of(s.ssdUse())) })
 	}
-	if c := s.ssd.cache; c != nil {
-		s.met.set.GetOrCreateGauge("varve_chunkd_ssd_damaged_blocks_total", func() float64 { return float64(c.Stats().Damaged) })
+	s.met.set.GetOrCreateGauge("varve_chunkd_ssd_damaged_blocks_total", func() float64 { return float64(s.ssd.Cache.Stats().Damaged) })
+	for _, state := range checks.SSDStates {
+		s.met.set.GetOrCreateGauge(fmt.Sprintf("varve_chunkd_ssd_state{state=%q}", state), func() float64 {
+			return float64(oneIf(s.ssd.Health().State == state))
+		})
 	}
 }

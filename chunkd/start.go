@@ -151,10 +151,10 @@ func (s *Server) identify(found []*examination) error {
 var ErrNoDisk = errors.New("no disk can be used")
 
 // openDisks opens the disks at the start. It fails only if none can be used; others that cannot count as failed.
-func (s *Server) openDisks(dirs dirList) (err error) {
+func (s *Server) openDisks(dirs dirList) error {
 	s.shelf = newShelf()
 	s.shelf.roles.dirs = dirs
-	if s.ssd, err = openSSD(&s.cfg); err != nil {
+	if err := s.startSSD(); err != nil {
 		return err
 	}
 	found := s.examineAll()
@@ -267,8 +267,6 @@ func (s *Server) closeDisks() error {
 	for end := time.Now().Add(s.cfg.StopTimeout); s.intake.running.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(2 * time.Millisecond)
 	}
-	if err := s.ssd.close(s.cfg.StopTimeout); err != nil { // the disks do not need it any more
-		s.log.Warn("SSD is not closed in good order", "dir", s.ssd.path, "err", err)
-	}
+	s.closeSSD()
 	return err
 }

@@ -55,7 +55,7 @@
 //	             empty.go verify*.go
 //	the format   format.go super.go mark.go seal.go pages.go saved.go legacy.go
 //	the log      log.go frame.go batch.go gather.go
-//	on an SSD    walwrite.go walreplay.go walformat.go
+//	on an SSD    walwrite.go walattach.go walreplay.go walformat.go
 //	segments     segs.go chunklist.go pool.go free.go spare.go containers.go room.go
 //	the index    index.go directory.go extent.go packed.go cache.go load.go rebuild.go slab.go bitset.go
 //	checkpoints  checkpoint.go snapshot.go rows.go

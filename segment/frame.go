@@ -90,10 +90,13 @@ var carriers = sync.Pool{New: func() any {
 // waiter is one Wait under way.
 type waiter struct {
 	next *waiter
-	done chan error // of one element
+
+	done     sync.WaitGroup // a channel could not pass from one bubble of testing/synctest to the next
+	answered bool           // set with err, under Store.mu
+	err      error
 }
 
-var waiters = sync.Pool{New: func() any { return &waiter{done: make(chan error, 1)} }}
+var waiters = sync.Pool{New: func() any { return new(waiter) }}
 
 // answer is what those who gave functions to Ticket.Then are to be told.
 type answer struct {
@@ -358,7 +361,8 @@ func (fl *frameLog) answer(f *frame, err error) {
 	s := fl.s
 	for w := f.waits; w != nil; {
 		next := w.next // w is another's when it is told
-		w.done <- err
+		w.answered, w.err = true, err
+		w.done.Done()
 		w = next
 	}
 	f.waits = nil
@@ -422,6 +426,7 @@ func (t Ticket) wait(how waitFlags) error {
 		return err
 	}
 	w := waiters.Get().(*waiter)
+	w.done.Add(1)
 	f, idle := t.f, s.wait
 	if how&orInWAL != 0 && s.wal.serves(f) {
 		f, idle = s.wal.nextRecord(), s.await
@@ -433,13 +438,13 @@ func (t Ticket) wait(how waitFlags) error {
 	s.unlock()
 	if s.step != nil {
 		s.mu.Lock()
-		for len(w.done) == 0 {
+		for !w.answered {
 			idle()
 		}
 		s.unlock()
 	}
-	err = <-w.done
-	w.next = nil
+	w.done.Wait()
+	err, w.next, w.answered, w.err = w.err, nil, false, nil
 	waiters.Put(w)
 	return err
 }

@@ -109,7 +109,7 @@ func (s *Store) keepOnce() bool {
 			return false
 		}
 	}
-	return s.provide() || s.wal.detachFailed() || s.cleaner.clean() || !short && (s.merger.merge() || s.defrag.step() || s.trimOne()) ||
+	return s.provide() || s.wal.followByHand() || s.cleaner.clean() || !short && (s.merger.merge() || s.defrag.step() || s.trimOne()) ||
 		s.step != nil && s.checkpoints.takeIfDue()
 }
 

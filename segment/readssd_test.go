@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"runtime"
@@ -20,13 +21,18 @@ type tiered struct {
 	*spindle
 	ssd   *sim.Disk
 	cache *ssdcache.Cache
+	inUse context.Context
 }
 
 func newTiered(t *testing.T) *tiered {
 	p := &tiered{spindle: cachedSpindle(t, newCache(tieredMemory)), ssd: sim.New(sim.Config{})}
-	p.cache = ssdcache.Open(ssdcache.Config{Disk: p.ssd, Name: "cache", Size: 32 << 20, Daily: 1 << 40, Log: testLog})
+	f, err := p.ssd.Create("cache", 32<<20)
+	p.must(err)
+	ctx, fail := context.WithCancelCause(t.Context())
+	p.cache, p.inUse = new(ssdcache.Cache), ctx
+	p.cache.Connect(ctx, fail, ssdcache.Config{File: f, Daily: 1 << 40})
 	t.Cleanup(func() {
-		p.cache.Close()
+		p.cache.Disconnect()
 		p.must(p.ssd.Close())
 	})
 	p.ahead.shared.useSSD(p.cache)
@@ -163,8 +169,8 @@ func TestFlippedBitOnTheSSD(t *testing.T) {
 		t.Errorf("the hard disk does %+v, the SSD has %+v, and there are %d events", n, p.cache.Stats(), len(p.Events()))
 	}
 	read()
-	if n := p.ops(read); n.Reads != 0 || p.cache.Err() != nil {
-		t.Errorf("the block is not replaced: %+v, %v", n, p.cache.Err())
+	if n := p.ops(read); n.Reads != 0 || context.Cause(p.inUse) != nil {
+		t.Errorf("the block is not replaced: %+v, %v", n, context.Cause(p.inUse))
 	}
 }
 

@@ -312,7 +312,7 @@ func (s *Store) start(cfg *Config) error {
 		s.workers.Add(1)
 		go s.watch()
 	case cfg.WAL != nil && s.sched.hdd:
-		return s.wal.attach()
+		return s.wal.begin()
 	}
 	return nil
 }

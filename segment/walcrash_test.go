@@ -1,8 +1,10 @@
 package segment
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -26,16 +28,28 @@ type walWorld struct {
 }
 
 // walTally counts the starts after a crash.
-type walTally struct{ starts, replayed, cutReplays, lost, outdated, ssdCuts int }
+type walTally struct{ starts, replayed, cutReplays, lost, outdated, ssdCuts, reattached int }
 
 // onSSD adds an SSD to the configuration of a store. before runs ahead of each operation of either disk.
 func onSSD(cfg *Config, disk, ssd *sim.Disk, size int64, rnd *rand.Rand, before func()) {
+	onSSDs(cfg, disk, func() *sim.Disk { return ssd }, size, rnd, before)
+}
+
+// onSSDs is onSSD for an SSD that may be replaced.
+func onSSDs(cfg *Config, disk *sim.Disk, current func() *sim.Disk, size int64, rnd *rand.Rand, before func()) {
+	var ssds []*sim.Disk
+	stepSSD := func() bool {
+		if ssd := current(); ssd != nil && !slices.Contains(ssds, ssd) {
+			ssds = append(ssds, ssd)
+		}
+		return slices.ContainsFunc(ssds, (*sim.Disk).Step)
+	}
 	cfg.Disk = disk
 	cfg.step = func() bool {
 		before()
-		return ssd != nil && rnd.IntN(4) > 0 && ssd.Step() || disk.Step() || ssd != nil && ssd.Step()
+		return rnd.IntN(4) > 0 && stepSSD() || disk.Step() || stepSSD()
 	}
-	if ssd != nil {
+	if ssd := current(); ssd != nil {
 		cfg.WAL = wal.New(ssd, size)
 		cfg.WAL.Do = func(f engine.File, kind engine.Kind, buf []byte, off int64) error {
 			return do(f, kind, buf, off, cfg.step)
@@ -52,7 +66,7 @@ func onSSD(cfg *Config, disk, ssd *sim.Disk, size int64, rnd *rand.Rand, before 
 
 func (w *walWorld) open() {
 	cfg := w.config(nil)
-	onSSD(&cfg, w.disk, w.ssd, w.size, w.rnd, func() {
+	onSSDs(&cfg, w.disk, func() *sim.Disk { return w.ssd }, w.size, w.rnd, func() {
 		if w.onStep != nil {
 			w.onStep()
 		}
@@ -148,6 +162,22 @@ func (w *walWorld) restart() {
 	w.pairs, w.onStep, w.old = nil, onStep, nil
 }
 
+// reconnect gives the store its SSD anew, whether that has failed or not. Records for the old log may still be in flight.
+func (w *walWorld) reconnect() {
+	reconnect(w.s.wal.device, w.ssd, w.size)
+	w.cutOff, w.old = false, nil
+	if w.rnd.IntN(2) == 0 && w.s.wal.followByHand() { // else the keeper does it, later
+		w.sum.reattached++
+	}
+}
+
+// reconnect ends the use of a device's SSD, and begins that of one which may be the same.
+func reconnect(device *wal.Device, ssd engine.Disk, size int64) {
+	device.Disconnect()
+	ctx, fail := context.WithCancelCause(context.Background())
+	device.Connect(ctx, fail, ssd, size)
+}
+
 // act does one random thing, to the store or to its disks.
 func (w *walWorld) act() {
 	switch n := w.rnd.IntN(400); {
@@ -157,6 +187,8 @@ func (w *walWorld) act() {
 		w.ssd.Inject(sim.Fault{Effect: sim.Fail})
 		w.ssd, w.cutOff = w.ssd.CrashClone(w.tear()), true
 		w.sum.ssdCuts++
+	case n >= 395: // the SSD has a hiccup, or comes back
+		w.reconnect()
 	case n == 4:
 		w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.Write, engine.WriteSync}, File: containerName(uint32(w.rnd.IntN(4))), Times: 1})
 	case n < 12:
@@ -213,7 +245,7 @@ func TestCrashWithWAL(t *testing.T) {
 	for seed := uint64(began.UnixNano()) >> 10; time.Since(began) < tortureTime(); seed++ {
 		walStorm(t, seed, &sum)
 	}
-	if t.Logf("%+v", sum); !seeds.Replay() && min(sum.replayed, sum.cutReplays, sum.lost, sum.outdated) == 0 {
+	if t.Logf("%+v", sum); !seeds.Replay() && min(sum.replayed, sum.cutReplays, sum.lost, sum.outdated, sum.reattached) == 0 {
 		t.Error("a kind of start has never happened")
 	}
 }

@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,6 +26,10 @@ type walWriter struct {
 	device *wal.Device // constant; may be nil
 	log    *wal.Log    // nil: there is none
 
+	// These belong to the one goroutine that attaches and detaches logs: see walattach.go.
+	wanted bool // the store is open for writing, on a hard disk
+	named  bool // a copy of the superblock may name a log that was attached
+
 	recovered []walEntry // that recovery has read, until they are replayed
 
 	copied position // the log has the entries before it, unless the hard disk has them
@@ -46,7 +49,7 @@ type position struct {
 // usable reports whether a record would be written soon.
 func (w *walWriter) usable() bool {
 	s := w.s
-	return w.log != nil && w.device.Err() == nil && s.usable() == nil && !s.short.on &&
+	return w.log != nil && w.log.Err() == nil && s.usable() == nil && !s.short.on &&
 		(w.op == nil || s.sched.ticks < w.began+walLate)
 }
 
@@ -167,10 +170,10 @@ func (w *walWriter) eachNew(fn func(f *frame, after position, e *entry, sums []b
 func (w *walWriter) written(log *wal.Log, op *engine.Op) {
 	s := w.s
 	s.mu.Lock()
-	if w.op = nil; log.End(op) == nil {
-		s.frames.answer(&w.sent, nil)
-	} else {
-		s.wakeKeeper()
+	if err := log.End(op); op == w.op { // else the log was detached, and the callers are those of a later one
+		if w.op = nil; err == nil {
+			s.frames.answer(&w.sent, nil)
+		}
 	}
 	s.sched.stale = true
 	s.changed.Broadcast()
@@ -198,82 +201,13 @@ func (w *walWriter) divert(record *frame) {
 	fl.want(last)
 }
 
-// tick gives up an SSD that hangs, and has the keeper close a log that is out of use.
+// tick gives up an SSD that hangs.
 func (w *walWriter) tick() {
 	if w.log == nil {
 		return
 	}
 	if w.op != nil && w.s.sched.ticks >= w.began+walHung {
-		w.device.Fail(fmt.Errorf("a write has not ended for %d s; the SSD or its driver hangs", walHung))
+		w.log.Fail(fmt.Errorf("a write has not ended for %d s; the SSD or its driver hangs", walHung))
 	}
-	if w.s.sched.stale = true; w.device.Err() != nil {
-		w.s.wakeKeeper()
-	}
-}
-
-// attach makes a log, and notes that the hard disk depends on it. The store goes on without if the SSD fails. mu is not
-// held.
-func (w *walWriter) attach() error {
-	s := w.s
-	s.mu.Lock()
-	first := s.nextLSN() // above the number of every record that a frame names
-	s.unlock()
-	log, err := w.device.Create(s.diskID, first)
-	if err != nil {
-		s.log.Warn("no write-ahead log; syncs wait for the hard disk", "error", err)
-		return nil
-	}
-	if err = s.changeSuper(func(p *super) { p.wal.id = log.ID() }); err != nil {
-		log.Forget()
-		return errors.Join(err, log.Close(true))
-	}
-	s.mu.Lock()
-	w.log = log
-	s.unlock()
-	return nil
-}
-
-// detachFailed closes the log of an SSD that has failed, and reports whether there was one. mu is not held.
-func (w *walWriter) detachFailed() bool {
-	if w.device == nil || w.device.Err() == nil || !w.s.hasWAL() {
-		return false
-	}
-	w.s.log.Error("the SSD has failed; syncs wait for the hard disk", "error", w.device.Err())
-	if err := w.detach(); err != nil {
-		w.s.log.Error("the hard disk still depends on the SSD", "error", err)
-	}
-	return true
-}
-
-func (s *Store) hasWAL() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.wal.log != nil
-}
-
-// detach makes the hard disk whole by itself, and removes the log. If the hard disk fails, the log stays for the next
-// Open. mu is not held.
-func (w *walWriter) detach() error {
-	s := w.s
-	s.mu.Lock()
-	if s.super.wal.id == 0 {
-		s.unlock()
-		return nil
-	}
-	log := w.log // nil if an earlier call could not write the superblock
-	if w.log, s.sched.stale = nil, s.sched.hdd; log != nil {
-		log.Forget()
-	}
-	err := cmp.Or(s.frames.settle(), s.failed)
-	s.unlock()
-	if err == nil {
-		err = s.changeSuper(func(p *super) { p.wal.id = 0 })
-	}
-	if log == nil {
-		return err
-	}
-	if err := log.Close(err != nil); err != nil && w.device.Err() == nil {
-		s.log.Warn("write-ahead log not removed", "error", err)
-	}
-	return err
+	w.s.sched.stale = true
 }

@@ -14,5 +14,8 @@ func failureFields(c *codec.Codec, list *[]checks.Failure) {
 		c.Str((*string)(&f.Kind), maxText)
 		c.Str(&f.Disk, maxText)
 		c.Str(&f.Cause, maxText)
+		if has(c, Release7) {
+			c.Str((*string)(&f.SSD), maxText)
+		}
 	})
 }

@@ -228,11 +228,24 @@ type Beat struct {
 // SSDUse describes the SSD that serves a chunkserver's hard disks. The reads of its Cache are the misses of the memory.
 type SSDUse struct {
 	Path    string   `json:"path"`   // "": the server has none
-	Failed  bool     `json:"failed"` // as the log, as the cache or as both; a health check has the cause
+	Failed  bool     `json:"failed"` // the hard disks serve without it; a health check has the cause
 	Cache   CacheUse `json:"read_cache"`
 	Backlog uint64   `json:"log_backlog_bytes"` // of the log, which the hard disks do not have yet
 	LogSize uint64   `json:"log_limit_bytes"`
 	Written uint64   `json:"written_bytes"` // by both, since the server's start
+
+	State checks.SSDState `json:"state,omitempty"` // with the feature Release7
+}
+
+// Condition is the State, or what stands for it in the heartbeats of 0.6.0.
+func (m *SSDUse) Condition() checks.SSDState {
+	switch {
+	case m.State != "":
+		return m.State
+	case m.Failed:
+		return checks.SSDFailed
+	}
+	return checks.SSDOK
 }
 
 func (m *SSDUse) fields(c *codec.Codec) {
@@ -242,6 +255,9 @@ func (m *SSDUse) fields(c *codec.Codec) {
 	c.U64(&m.Backlog)
 	c.U64(&m.LogSize)
 	c.U64(&m.Written)
+	if has(c, Release7) {
+		c.Str((*string)(&m.State), maxText)
+	}
 }
 
 // CacheUse describes a chunkserver's read cache. Hits and Misses count clients' reads of hard disks, and halve every

@@ -20,6 +20,7 @@ type Failure struct {
 	Kind  Kind
 	Disk  string // the path of a chunkserver's disk; "": it is about the whole daemon
 	Cause string
+	SSD   SSDState // of the check SSD, for the choice of a remedy
 }
 
 // maxCause bounds Failure.Cause, in characters.

@@ -70,3 +70,18 @@ func TestMemoryOutsideTheHeapCounts(t *testing.T) {
 		t.Errorf("the process has %d bytes", used)
 	}
 }
+
+func TestEachFaultOfAnSSDHasItsRemedy(t *testing.T) {
+	remedies := map[string]SSDState{}
+	for _, state := range SSDStates {
+		if _, remedy := (Failure{Kind: SSD, SSD: state}).Explain(); state.Faulty() {
+			if other, taken := remedies[remedy]; taken || strings.Contains(remedy, "restart") {
+				t.Errorf("%s has the remedy of %q: %s", state, other, remedy)
+			}
+			remedies[remedy] = state
+		}
+	}
+	if _, remedy := (Failure{Kind: SSD}).Explain(); !strings.Contains(remedy, "restart") {
+		t.Errorf("a chunkserver of 0.6.0 gets the remedy %q", remedy)
+	}
+}

@@ -1,5 +1,7 @@
 package checks
 
+import "cmp"
+
 // Kind names a check. It is on the wire, in metrics, and behind "check-" in the kind of a problem.
 type Kind string
 
@@ -30,7 +32,10 @@ const (
 	Prepare    Kind = "prepare"
 	Clean      Kind = "clean"
 	DiskList   Kind = "disk-list"
-	SSD        Kind = "ssd"
+
+	SSD         Kind = "ssd"
+	UnusedSSD   Kind = "ssd-unused"
+	SSDDeletion Kind = "ssd-deleted"
 )
 
 type check struct {
@@ -82,6 +87,11 @@ var all = []check{
 	{kind: DiskList, text: "cannot store the list of its disks", remedy: seeDisk + " Then restart the chunkserver."},
 	{kind: SSD, text: "cannot use its SSD",
 		remedy: "The hard disks serve without it, more slowly. Mount or replace it, or remove chunkd.ssd; then restart the chunkserver."},
+	{kind: UnusedSSD, text: "has no use for its SSD",
+		remedy: "If its disks are hard disks, set chunkd.disk-kind = \"hdd\"; if not, remove chunkd.ssd. Then restart the chunkserver."},
+	{kind: SSDDeletion, text: "has had to replace a file of its SSD",
+		remedy: "Nothing is lost, but a crash at that moment can cost synced writes. Delete no log of a disk that serves. " +
+			"This notice ends after an hour, or with 'systemctl reload varve-chunkd'."},
 }
 
 // Explain says what fails and why, in words that follow the name of the daemon, and what to do about it.
@@ -92,6 +102,7 @@ func (f Failure) Explain() (text, remedy string) {
 			text, remedy = c.text, c.remedy
 		}
 	}
+	remedy = cmp.Or(ssdRemedies[f.SSD], remedy)
 	if f.Disk != "" {
 		text += " on " + f.Disk
 	}

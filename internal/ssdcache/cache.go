@@ -1,18 +1,18 @@
-// Package ssdcache is the second level of a chunkserver's read cache: one file on an SSD. chunkd opens one, and the
-// stores of all its hard disks share it, each through its own [View].
+// Package ssdcache is the second level of a chunkserver's read cache: one file on an SSD. Package ssd has one [Cache],
+// which it connects to that file while the SSD works. The stores of all hard disks share it, each through its own [View].
 //
 // Like package blockcache it holds bytes that never change, by their place. The file is a ring of blocks, which is
 // written in order and in large regions, within a budget. It has no format: the index is in memory only (index.go), so
-// the cache starts empty. policy.go decides what is written, and device.go gives up on an SSD that fails or hangs.
+// the cache starts empty. policy.go decides what is written, and connection.go gives up on an SSD that fails or hangs.
 //
-// Cache.mu guards all state. It is not held for I/O, and no other lock is taken under it. One goroutine writes the file.
+// Cache.mu guards all state. It is not held for I/O, and only the lock of a context is taken under it. One goroutine
+// writes the file.
 package ssdcache
 
 import (
-	"errors"
-	"io/fs"
+	"context"
+	"fmt"
 	"iter"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,37 +28,34 @@ const (
 	BlockSize = blockcache.BlockSize
 	// BytesPerMemory is how many bytes of the SSD one byte of memory can index.
 	BytesPerMemory = BlockSize / indexPerSlot
+	// RegionSize is the bytes of one write.
+	RegionSize = regionSlots * BlockSize
+	// MinSize is that of the smallest file.
+	MinSize = 2 * RegionSize
 
 	regionSlots = 64
-	regionSize  = regionSlots * BlockSize // bytes of one write
-	mostWaiting = 16                      // regions in memory; while there are so many, no block is admitted
+	mostWaiting = 16 // regions in memory; while there are so many, no block is admitted
 )
 
-// Config describes a cache.
+// Config describes the file of a cache.
 type Config struct {
-	Disk  engine.Disk
-	Name  string // of the file
-	Size  int64  // bytes of the file
-	Daily int64  // bytes that may be written in a day
-	Log   *slog.Logger
+	File  engine.File // its size is a multiple of RegionSize, and at least MinSize
+	Same  bool        // it is the file of the last Connect, so the blocks that were there may still be
+	Daily int64       // bytes that may be written in a day
 }
 
-// Cache is the cache. Its methods, and those of its views, may be called from several goroutines.
+// Cache is the cache. The zero value finds nothing until Connect. Its methods, and those of its views, may be called from
+// several goroutines.
 type Cache struct {
-	cfg     Config
-	views   atomic.Uint32
-	full    chan *region  // to the writer
-	stopped chan struct{} // closed when err is set
-	writer  sync.WaitGroup
-	file    engine.File // constant from the first write on
+	views atomic.Uint32
 
 	mu      sync.Mutex
+	conn    *connection // nil: there is no file
 	index   index
 	policy  policy
 	waiting []*region // not on the SSD yet, the oldest first
-	health  health
-	err     error // why it is out of use
 	written uint64
+	damaged uint64
 }
 
 // region is the bytes of consecutive slots on their way to the SSD.
@@ -67,38 +64,50 @@ type region struct {
 	buf    []byte
 }
 
-// Open starts an empty cache, which has Err if the SSD fails. It takes the file of an earlier one, unless its size
-// differs. It is then replaced in the background.
-func Open(cfg Config) *Cache {
-	cfg.Size = max(cfg.Size/regionSize, 2) * regionSize
-	slots := int(cfg.Size / BlockSize)
-	c := &Cache{
-		cfg: cfg, full: make(chan *region, mostWaiting), stopped: make(chan struct{}),
-		index: newIndex(slots), policy: newPolicy(slots, cfg.Daily, time.Now()),
+// Connect gives the cache a file, which stays the caller's and is in use until ctx ends. The cache calls fail, which must
+// end ctx, when it meets a fault. Disconnect must come before the next Connect.
+func (c *Cache) Connect(ctx context.Context, fail context.CancelCauseFunc, cfg Config) {
+	slots := int(cfg.File.Size() / BlockSize)
+	c.mu.Lock()
+	x, p := c.index, c.policy
+	c.index, c.policy = index{}, policy{}
+	c.mu.Unlock()
+	if !cfg.Same || len(x.entries) != slots { // without mu: a large index takes a while
+		x, p = newIndex(slots), newPolicy(slots, cfg.Daily, time.Now())
 	}
-	file, err := cfg.Disk.Open(cfg.Name)
-	if err == nil && file.Size() == cfg.Size {
-		c.file = file
-	} else if err == nil {
-		err = file.Close()
+	conn := &connection{
+		ctx: ctx, fail: fail, file: cfg.File, inherited: x.added,
+		full: make(chan *region, mostWaiting), reads: make(chan struct{}, mostReads),
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.fail(err)
-	} else {
-		c.writer.Go(c.write)
-	}
-	return c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.conn, c.index, c.policy = conn, x, p
+	conn.writer.Go(func() { c.write(conn) })
 }
 
-// Close ends the use of the cache; its views find nothing from then on. The file is closed with its disk.
-func (c *Cache) Close() {
-	c.fail(engine.ErrClosed)
-	c.writer.Wait()
+// Disconnect ends the use of the file; the views find nothing from then on. The index stays for the next Connect.
+func (c *Cache) Disconnect() {
+	c.mu.Lock()
+	conn := c.conn
+	c.conn = nil
+	c.mu.Unlock()
+	if conn == nil {
+		return
+	}
+	conn.fail(engine.ErrClosed)
+	conn.writer.Wait()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.waiting {
+		c.index.clear(slot(r.number * regionSlots))
+	}
+	c.waiting = nil
+	c.index.added += -c.index.added % regionSlots
 }
 
 // Stats is the state of a cache, in bytes.
 type Stats struct {
-	Size, Used uint64
+	Size, Used uint64 // 0 without a file
 	Written    uint64 // to the SSD
 	Queued     uint64 // of full regions that wait for that
 	Damaged    uint64 // blocks that have failed their checksum
@@ -108,22 +117,19 @@ type Stats struct {
 func (c *Cache) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	st := Stats{Size: uint64(c.cfg.Size), Written: c.written, Damaged: c.health.damaged}
-	if c.err == nil {
-		st.Used, st.Queued = uint64(c.index.used)*BlockSize, c.index.added/regionSlots*regionSize-c.written
+	st := Stats{Written: c.written, Damaged: c.damaged}
+	if c.connected() {
+		st.Size, st.Used = uint64(len(c.index.entries))*BlockSize, uint64(c.index.used)*BlockSize
+		st.Queued = (uint64(len(c.waiting)) - min(c.index.added%regionSlots, 1)) * RegionSize
 	}
 	return st
 }
 
-// Err says why the cache is out of use, which it then stays.
-func (c *Cache) Err() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.err
-}
+// connected reports whether the cache has a file that works. mu is held.
+func (c *Cache) connected() bool { return c.conn != nil && c.conn.ctx.Err() == nil }
 
 // usable reports whether readers may turn to the cache now. mu is held.
-func (c *Cache) usable() bool { return c.err == nil && c.health.late == 0 }
+func (c *Cache) usable() bool { return c.connected() && c.conn.late == 0 }
 
 // View is a name space in a cache, whose blocks no other view finds. A nil View has no blocks and takes none.
 type View struct {
@@ -198,15 +204,15 @@ func (v *View) Read(o Object, off uint32, buf []byte, keep bool) bool {
 	}
 	c, to := v.c, off+uint32(len(buf))
 	mem := engine.Alloc(int((off%BlockSize + uint32(len(buf)) + BlockSize - 1) / BlockSize * BlockSize))
-	found, ops := v.locate(o, off, to, mem)
-	if found != nil && !c.read(ops) {
+	conn, found, spans := v.locate(o, off, to, mem)
+	if found != nil && !c.read(conn, spans) {
 		return false // the SSD may still write to mem
 	}
 	defer engine.Free(mem)
 	for i, b := range found {
 		block := mem[i*BlockSize:][:b.entry.length()]
 		if checksum(b.key, block) != b.entry.sum {
-			c.mismatch(b)
+			c.mismatch(conn, b)
 			return false
 		}
 		if keep {
@@ -218,40 +224,45 @@ func (v *View) Read(o Object, off uint32, buf []byte, keep bool) bool {
 
 // locate finds the blocks of the bytes from..to, or returns nil. It copies those that wait for the writer to their
 // places in mem, and returns the reads for the others.
-func (v *View) locate(o Object, from, to uint32, mem []byte) (found []located, ops []*engine.Op) {
+func (v *View) locate(o Object, from, to uint32, mem []byte) (conn *connection, found []located, spans []span) {
 	c := v.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var last *engine.Op
+	var last *span
 	for off := range blocks(from, to) {
 		k := v.key(o, off)
 		i, ok := c.index.find(k, min(to-off, BlockSize))
 		if !ok || !c.usable() {
-			return nil, nil
+			return nil, nil, nil
 		}
 		target, at := mem[len(found)*BlockSize:][:BlockSize], int64(i)*BlockSize
 		found = append(found, located{k, i, c.index.entries[i]})
 		if w := slices.IndexFunc(c.waiting, func(r *region) bool { return r.number == uint32(i)/regionSlots }); w >= 0 {
-			copy(target, c.waiting[w].buf[at%regionSize:])
+			copy(target, c.waiting[w].buf[at%RegionSize:])
 			last = nil
-		} else if last != nil && last.Off+int64(len(last.Buf)) == at {
-			last.Buf = last.Buf[:len(last.Buf)+BlockSize]
+		} else if last != nil && last.off+int64(len(last.buf)) == at {
+			last.buf = last.buf[:len(last.buf)+BlockSize]
 		} else {
-			last = &engine.Op{Kind: engine.Read, Buf: target, Off: at}
-			ops = append(ops, last)
+			spans = append(spans, span{target, at})
+			last = &spans[len(spans)-1]
 		}
 	}
-	return found, ops
+	return c.conn, found, spans
 }
 
 // mismatch removes a block that has failed its checksum, unless its slot was written again during the read.
-func (c *Cache) mismatch(b located) {
+func (c *Cache) mismatch(conn *connection, b located) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if conn != c.conn {
+		return
+	}
 	if now := c.index.entries[b.slot]; now.name == b.entry.name && now.sum == b.entry.sum {
 		c.index.remove(b.slot)
-		c.health.damaged++
-		c.strike("a block has failed its checksum")
+		c.damaged++
+		if c.index.addedSince(b.slot, conn.inherited) && conn.wrong.add() {
+			conn.fail(fmt.Errorf("%w: %d blocks of the read cache have failed their checksums", ErrDamaged, mostStrikes))
+		}
 	}
 }
 
@@ -306,7 +317,7 @@ func (c *Cache) wants(k key, length int, why cause) bool {
 func (c *Cache) admits(k key, length int, why cause) (again, ok bool) {
 	i, again := c.index.find(k, uint32(length))
 	switch {
-	case c.err != nil, again && !c.index.old(i), !again && why == offered && !c.policy.seen(k):
+	case !c.connected(), again && !c.index.old(i), !again && why == offered && !c.policy.seen(k):
 		return again, false
 	case c.index.added%regionSlots == 0 && len(c.waiting) == min(mostWaiting, len(c.index.entries)/regionSlots/2):
 		return again, false
@@ -329,12 +340,12 @@ func (c *Cache) put(k key, block []byte, why cause) {
 	c.policy.spend(again)
 	i := c.index.add(k, len(block), sum)
 	if i%regionSlots == 0 {
-		c.waiting = append(c.waiting, &region{uint32(i) / regionSlots, engine.Alloc(regionSize)})
+		c.waiting = append(c.waiting, &region{uint32(i) / regionSlots, engine.Alloc(RegionSize)})
 	}
 	r := c.waiting[len(c.waiting)-1]
 	target := r.buf[i%regionSlots*BlockSize:][:BlockSize]
 	clear(target[copy(target, block):])
 	if i%regionSlots == regionSlots-1 {
-		c.full <- r // it has room for all that wait
+		c.conn.full <- r // it has room for all that wait
 	}
 }

@@ -2,11 +2,11 @@ package ssdcache
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
-	"errors"
-	"log/slog"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -29,17 +29,33 @@ type bench struct {
 	disk *sim.Disk
 	view *View
 	buf  []byte
+	file engine.File
+	ctx  context.Context // of the connection
 }
 
-func run(t *testing.T, capacity, daily int64, test func(b *bench)) {
+func run(t *testing.T, daily int64, test func(b *bench)) {
 	synctest.Test(t, func(t *testing.T) {
-		d := sim.New(sim.Config{Capacity: capacity})
-		c := Open(Config{Disk: d, Name: "cache", Size: testSize, Daily: daily, Log: slog.New(slog.DiscardHandler)})
-		defer d.Close()
-		defer c.Close()
-		test(&bench{c, t, d, c.NewView(), make([]byte, BlockSize)})
+		b := &bench{Cache: new(Cache), t: t, disk: sim.New(sim.Config{}), buf: make([]byte, BlockSize)}
+		defer b.disk.Close()
+		defer b.Disconnect()
+		var err error
+		if b.file, err = b.disk.Create("cache", testSize); err != nil {
+			t.Fatal(err)
+		}
+		b.view = b.NewView()
+		b.connect(Config{File: b.file, Daily: daily})
+		test(b)
 	})
 }
+
+func (b *bench) connect(cfg Config) {
+	ctx, fail := context.WithCancelCause(b.t.Context())
+	b.ctx = ctx
+	b.Connect(ctx, fail, cfg)
+}
+
+// Err is the fault that the cache has reported.
+func (b *bench) Err() error { return context.Cause(b.ctx) }
 
 func content(n uint32) []byte {
 	return bytes.Repeat(binary.LittleEndian.AppendUint32(nil, n), BlockSize/4)
@@ -78,7 +94,7 @@ func (b *bench) warm(n uint32) {
 }
 
 func TestScanWritesNothing(t *testing.T) {
-	run(t, 0, 1<<40, func(b *bench) {
+	run(t, 1<<40, func(b *bench) {
 		const hot = testSlots / 2
 		b.warm(hot)
 		b.pass(hot, 10*testSlots)
@@ -90,7 +106,7 @@ func TestScanWritesNothing(t *testing.T) {
 
 // TestHotSetOutlivesRepeatedScan: what two backups read one after the other is admitted, and goes around the hot set.
 func TestHotSetOutlivesRepeatedScan(t *testing.T) {
-	run(t, 0, 1<<40, func(b *bench) {
+	run(t, 1<<40, func(b *bench) {
 		const hot, step, steps = testSlots / 4, testSlots / 8, 32
 		b.warm(hot)
 		hits := 0
@@ -106,7 +122,7 @@ func TestHotSetOutlivesRepeatedScan(t *testing.T) {
 }
 
 func TestSetThatFitsIsNotWrittenForever(t *testing.T) {
-	run(t, 0, 1<<40, func(b *bench) {
+	run(t, 1<<40, func(b *bench) {
 		rnd := rand.New(rand.NewPCG(1, 2))
 		var before uint64
 		for range 24 {
@@ -123,7 +139,7 @@ func TestSetThatFitsIsNotWrittenForever(t *testing.T) {
 
 func TestWriteBudget(t *testing.T) {
 	const daily = 2 * testSize
-	run(t, 0, daily, func(b *bench) {
+	run(t, daily, func(b *bench) {
 		for hour := range uint32(48) {
 			b.pass(hour*testSlots, testSlots/4)
 			b.pass(hour*testSlots, testSlots/4)
@@ -139,9 +155,9 @@ func TestWriteBudget(t *testing.T) {
 }
 
 func TestBytes(t *testing.T) {
-	run(t, 0, 1<<40, func(b *bench) {
+	run(t, 1<<40, func(b *bench) {
 		rnd, o := rand.NewChaCha8([32]byte{}), Object{1, 2}
-		data := make([]byte, regionSize+5*BlockSize+100)
+		data := make([]byte, RegionSize+5*BlockSize+100)
 		_, _ = rnd.Read(data)
 		b.view.Offer(o, 0, data)
 		b.view.Offer(o, 4096, data[4096:])
@@ -179,7 +195,7 @@ func TestIndexMemory(t *testing.T) {
 }
 
 func TestFlippedBit(t *testing.T) {
-	run(t, 0, 1<<40, func(b *bench) {
+	run(t, 1<<40, func(b *bench) {
 		b.warm(regionSlots)
 		for n := range uint32(2 * mostStrikes) {
 			b.disk.Flip("cache", int64(n)*BlockSize+100, 3)
@@ -205,7 +221,7 @@ func TestFailingSSD(t *testing.T) {
 		{sim.Fault{Effect: sim.Stall}, patience, "has not ended"},
 		{sim.Fault{Effect: sim.Stall, Kinds: writes}, 0, "a write of cache has not ended"},
 	} {
-		run(t, 0, 1<<40, func(b *bench) {
+		run(t, 1<<40, func(b *bench) {
 			b.warm(regionSlots)
 			rule, began := b.disk.Inject(c.fault), time.Now()
 			defer rule.Lift()
@@ -225,7 +241,7 @@ func TestFailingSSD(t *testing.T) {
 }
 
 func TestSlowSSD(t *testing.T) {
-	run(t, 0, 1<<40, func(b *bench) {
+	run(t, 1<<40, func(b *bench) {
 		b.warm(regionSlots)
 		for i := 1; i <= mostStrikes; i++ {
 			rule := b.disk.Inject(sim.Fault{Effect: sim.Stall})
@@ -239,30 +255,66 @@ func TestSlowSSD(t *testing.T) {
 	})
 }
 
-func TestFullSSD(t *testing.T) {
-	run(t, testSize/2, 1<<40, func(b *bench) {
-		if hits := b.pass(0, 10) + b.pass(0, 10) + b.pass(0, 10); hits > 0 || !errors.Is(b.Err(), syscall.ENOSPC) {
-			t.Errorf("%d hits, %v", hits, b.Err())
+func TestIndexOutlastsAHiccup(t *testing.T) {
+	run(t, 1<<40, func(b *bench) {
+		const written = 2 * regionSlots
+		b.warm(written + 5)
+		b.Disconnect()
+		if hits := b.pass(0, written); hits > 0 || b.Stats().Size != 0 {
+			t.Errorf("without a file there are %d hits, and %+v", hits, b.Stats())
+		}
+		b.disk.Poke("cache", 0, bytes.Repeat([]byte{0xff}, RegionSize)) // a reset has cost the SSD's cache
+		b.connect(Config{File: b.file, Same: true})
+		if hits := b.pass(0, written+5); hits != regionSlots || b.Err() != nil || b.Stats().Damaged != regionSlots {
+			t.Errorf("%d hits, %+v, %v", hits, b.Stats(), b.Err())
+		}
+		b.warm(written + 5)
+		b.Disconnect()
+		if b.connect(Config{File: b.file}); b.Stats().Used != 0 {
+			t.Errorf("the cache of a new file has %+v", b.Stats())
 		}
 	})
 }
 
-func TestFileOfAnEarlierCache(t *testing.T) {
-	run(t, testSize, 1<<40, func(b *bench) {
-		b.warm(regionSlots)
-		for _, size := range []int64{testSize, testSize / 2} {
-			b.Close()
-			if err := b.file.Close(); err != nil {
-				t.Fatal(err)
-			}
-			cfg := b.cfg
-			cfg.Size = size
-			b.Cache = Open(cfg)
-			if b.view = b.NewView(); b.pass(0, regionSlots) > 0 || b.Err() != nil || b.file.Size() != size {
-				t.Errorf("a cache of %d bytes does not start empty, or fails with %v", size, b.Err())
-			}
-			b.warm(regionSlots)
+// countedFile counts the reads that are in flight, and those that were submitted.
+type countedFile struct {
+	engine.File
+	reading, submitted atomic.Int32
+}
+
+func (f *countedFile) ReadAt(buf []byte, off int64) error {
+	f.reading.Add(1)
+	defer f.reading.Add(-1)
+	return f.File.ReadAt(buf, off)
+}
+
+func (f *countedFile) Submit(ops ...*engine.Op) {
+	f.submitted.Add(int32(len(ops)))
+	f.File.Submit(ops...)
+}
+
+func TestReadsLeaveTheQueueToTheLogs(t *testing.T) {
+	run(t, 1<<40, func(b *bench) {
+		const readers = 2 * regionSlots
+		b.warm(readers)
+		b.Disconnect()
+		f := &countedFile{File: b.file}
+		b.connect(Config{File: f, Same: true})
+		rule := b.disk.Inject(sim.Fault{Effect: sim.Stall})
+		var hits atomic.Int32
+		for n := range uint32(readers) {
+			go func() {
+				if b.view.Read(Object{Number: n}, 0, make([]byte, BlockSize), false) {
+					hits.Add(1)
+				}
+			}()
 		}
-		b.Close()
+		if synctest.Wait(); f.reading.Load() != mostReads || f.submitted.Load() != 0 {
+			t.Errorf("%d reads are in flight, and %d in the engine's queue", f.reading.Load(), f.submitted.Load())
+		}
+		rule.Lift()
+		if synctest.Wait(); hits.Load() != readers {
+			t.Errorf("%d of %d readers have their bytes", hits.Load(), readers)
+		}
 	})
 }

@@ -51,6 +51,9 @@ func (x *index) link(k key) *slot {
 
 // find returns the slot of a block, if that has at least so many bytes.
 func (x *index) find(k key, length uint32) (slot, bool) {
+	if x.used == 0 { // it may have no buckets
+		return noSlot, false
+	}
 	i := *x.link(k)
 	return i, i != noSlot && x.entries[i].length() >= length
 }
@@ -65,13 +68,18 @@ func (x *index) remove(i slot) {
 	x.used--
 }
 
+// clear empties the region that begins with a slot.
+func (x *index) clear(first slot) {
+	for i := range slot(regionSlots) {
+		x.remove(first + i)
+	}
+}
+
 // add gives a block the next slot of the ring. The first slot of a region evicts all of it.
 func (x *index) add(k key, length int, sum uint32) slot {
 	i := slot(x.added % uint64(len(x.entries)))
 	if i%regionSlots == 0 {
-		for old := range slot(regionSlots) {
-			x.remove(i + old)
-		}
+		x.clear(i)
 	}
 	x.remove(*x.link(k))
 	x.entries[i] = entry{name: uint64(k)>>lengthBits<<lengthBits | uint64(length), sum: sum, next: noSlot}
@@ -81,8 +89,11 @@ func (x *index) add(k key, length int, sum uint32) slot {
 	return i
 }
 
+// age is how many blocks were added after the one in a slot.
+func (x *index) age(i slot) uint64 { return (x.added - 1 - uint64(i)) % uint64(len(x.entries)) }
+
 // old reports whether a slot is in the quarter of the ring that is overwritten next.
-func (x *index) old(i slot) bool {
-	n := uint64(len(x.entries))
-	return (x.added-1-uint64(i))%n >= n/4*3
-}
+func (x *index) old(i slot) bool { return x.age(i) >= uint64(len(x.entries))/4*3 }
+
+// addedSince reports whether the block in a slot came after the first n.
+func (x *index) addedSince(i slot, n uint64) bool { return x.age(i) < x.added-n }

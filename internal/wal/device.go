@@ -1,19 +1,19 @@
-// Package wal keeps write-ahead logs on a chunkserver's SSD, one file for each hard disk. chunkd makes one [Device], and
-// the store of each hard disk has a [Log] on it, which holds the small writes that were acknowledged and that the hard
-// disk does not have yet.
+// Package wal keeps write-ahead logs on a chunkserver's SSD, one file for each hard disk. Package ssd has one [Device],
+// which it connects to the SSD while that works. The store of each hard disk has a [Log] on it, which holds the small
+// writes that were acknowledged and that the hard disk does not have yet.
 //
 // The package knows records, and nothing of what they say. Each has a tag, which never falls from record to record; the
 // store uses the number of a frame. FORMAT.md has the bytes.
 //
-// A Device may be used by several goroutines, and takes no lock. A Log is guarded by its owner.
+// A Device may be used by several goroutines. Its only lock, connection.turn, is held while a file is made or removed,
+// and no record waits for it. A Log is guarded by its owner.
 package wal
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/engine"
@@ -28,47 +28,83 @@ const (
 	closePatience = 5 * time.Second
 )
 
-// Device is an SSD with logs.
+// Why a device is out of use, beside the errors of its disk.
+var (
+	ErrSlow    = errors.New("it is slower than a hard disk")
+	ErrDeleted = errors.New("a file in use was deleted")
+
+	errNotConnected = errors.New("the SSD is not in use")
+)
+
+// Device is the place for an SSD with logs. It outlasts the failures of that SSD, and its replacement.
 type Device struct {
 	// Do carries out one operation and waits for it. It is set for a simulated disk that is stepped by hand. If it is nil, a
 	// call that waits for the SSD gives up after a while.
 	Do func(f engine.File, kind engine.Kind, buf []byte, off int64) error
 
-	disk engine.Disk
-	size int64
-
-	failure          atomic.Pointer[error]
-	logs             atomic.Int64
+	current          atomic.Pointer[connection] // never nil
 	backlog, written atomic.Int64
 }
 
-// New returns a device whose logs have size bytes each, as far as MinSize and MaxSize allow. The disk stays the
-// caller's, and must be open until the logs are closed.
-func New(disk engine.Disk, size int64) *Device {
-	return &Device{disk: disk, size: min(max(size, MinSize), MaxSize) &^ (engine.Align - 1)}
+// NewDisconnected returns a device that has no SSD until Connect.
+func NewDisconnected() *Device {
+	d := New(nil, 0)
+	d.Fail(errNotConnected)
+	return d
 }
 
-// Stats are the bytes of all logs of a device.
+// New returns a device that is connected to a disk until it fails; see Connect.
+func New(disk engine.Disk, size int64) *Device {
+	d := new(Device)
+	ctx, fail := context.WithCancelCause(context.Background())
+	d.Connect(ctx, fail, disk, size)
+	return d
+}
+
+// Connect puts a disk in the place of one that has failed. Its logs have size bytes each, as far as MinSize and MaxSize
+// allow. It is in use until ctx ends, and the device calls fail, which must end ctx, when it meets a fault. The disk stays
+// the caller's, and must be open until Disconnect has returned or the logs are closed.
+func (d *Device) Connect(ctx context.Context, fail context.CancelCauseFunc, disk engine.Disk, size int64) {
+	old := d.current.Swap(&connection{
+		device: d, ctx: ctx, fail: fail, disk: disk, size: min(max(size, MinSize), MaxSize) &^ (engine.Align - 1),
+		replaced: make(chan struct{}), turn: make(chan struct{}, 1), files: make(map[string]*Log),
+	})
+	if old != nil {
+		close(old.replaced)
+	}
+}
+
+// Disconnect ends the use of the disk, and waits until no file is being made or removed there. The caller then closes the
+// disk, and with it the files of the logs.
+func (d *Device) Disconnect() {
+	c := d.current.Load()
+	c.fail(errNotConnected)
+	c.turn <- struct{}{}
+	c.release()
+}
+
+// Reconnected returns a channel that the next Connect closes.
+func (d *Device) Reconnected() <-chan struct{} { return d.current.Load().replaced }
+
+// Fail takes the disk out of use. The owners of its logs see that by Log.Err, and close them.
+func (d *Device) Fail(why error) { d.current.Load().fail(why) }
+
+// Err says why the device has no disk in use.
+func (d *Device) Err() error { return d.current.Load().err() }
+
+// Stats are the figures of all logs of a device.
 type Stats struct {
-	Size    int64 // of those that are open
-	Backlog int64 // of the records that the hard disks do not have yet
-	Written int64 // since New
+	Logs    int   // that are open on the present disk
+	Size    int64 // their bytes
+	Backlog int64 // bytes of the records that the hard disks do not have yet
+	Written int64 // bytes since New
 }
 
 // Stats returns the current figures.
 func (d *Device) Stats() Stats {
-	return Stats{Size: d.logs.Load() * d.size, Backlog: d.backlog.Load(), Written: d.written.Load()}
-}
-
-// Fail takes the device out of use for good. The owners of its logs see that by Err, and close them.
-func (d *Device) Fail(why error) { d.failure.CompareAndSwap(nil, &why) }
-
-// Err returns the first reason given to Fail.
-func (d *Device) Err() error {
-	if why := d.failure.Load(); why != nil {
-		return *why
-	}
-	return nil
+	c := d.current.Load()
+	logs := c.logs.Load()
+	return Stats{Logs: int(logs), Size: logs * c.size, Backlog: d.backlog.Load(), Written: d.written.Load()}
 }
 
 // FilePrefix begins the name of each log.
@@ -76,36 +112,6 @@ const FilePrefix = "wal-"
 
 // fileName is that of the log of a hard disk.
 func fileName(disk uint64) string { return fmt.Sprintf("%s%016x", FilePrefix, disk) }
-
-// Create makes an empty log for a hard disk, in place of any that it had. Its records are numbered from first on. An
-// error fails the device, unless it is that there is no room for one more log.
-func (d *Device) Create(disk, first uint64) (*Log, error) {
-	if err := d.Err(); err != nil {
-		return nil, err
-	}
-	l, err := within(d, startPatience, func() (*Log, error) {
-		if err := d.disk.Remove(fileName(disk)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-		f, err := d.disk.Create(fileName(disk), d.size)
-		if err != nil {
-			return nil, err
-		}
-		l := &Log{device: d, file: f, id: newID(), next: first}
-		if err := l.format(); err != nil {
-			return nil, errors.Join(err, f.Close(), d.disk.Remove(f.Name()))
-		}
-		return l, nil
-	})
-	if err != nil {
-		if !errors.Is(err, syscall.ENOSPC) || d.logs.Load() == 0 {
-			d.Fail(err)
-		}
-		return nil, err
-	}
-	d.logs.Add(1)
-	return l, nil
-}
 
 func (d *Device) do(f engine.File, kind engine.Kind, buf []byte, off int64) error {
 	if d.Do != nil {

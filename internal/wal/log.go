@@ -3,23 +3,37 @@ package wal
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/engine"
+)
+
+// An SSD is slow when so many records of a log in a row have each taken SlowWrite or longer, and slowFor together. One
+// pause does not make it so, however long.
+const (
+	SlowWrite   = 100 * time.Millisecond // several flushes of a hard disk
+	slowRecords = 8
+	slowFor     = 5 * time.Second
 )
 
 // Log is the writing end of one hard disk's log: a ring of records, of which one at a time is being written. Writes that
 // arrive meanwhile share the next record.
 type Log struct {
-	device *Device
-	file   engine.File
-	id     uint64
+	conn *connection
+	file engine.File
+	id   uint64
 
 	next    uint64 // number of the next record
 	durable uint64 // number of the last one that was written
 	tag     uint64 // of the last one that was begun
 	live    []span // the records that must not be overwritten, oldest first; the last one always is among them
 	needed  int    // so many at the end of live are not released
+
+	began    time.Time     // of the last record
+	slow     int           // records in a row
+	slowTime time.Duration // that they have taken
 }
 
 // span is where a record lies.
@@ -36,22 +50,25 @@ func newID() (id uint64) {
 	return id
 }
 
-// format writes zeros over the file, so that no later write changes the file system's metadata, and then an empty record.
+// format writes the first record, which is empty.
 func (l *Log) format() error {
-	if err := l.file.Zero(0, l.file.Size()); err != nil {
-		return err
-	}
-	if err := l.device.do(l.file, engine.Sync, nil, 0); err != nil {
-		return err
-	}
 	op, _ := l.Begin(0, 0, func([]byte) {})
-	op.Err = l.device.do(l.file, op.Kind, op.Buf, op.Off)
+	op.Err = l.conn.device.do(l.file, op.Kind, op.Buf, op.Off)
 	l.Release(0)
 	return l.End(op)
 }
 
 // ID tells this log from all others, also from earlier ones of the same disk.
 func (l *Log) ID() uint64 { return l.id }
+
+// Err says why the log takes no more records. That stays so when its device is connected again.
+func (l *Log) Err() error { return l.conn.err() }
+
+// Failed returns a channel that is closed when the log has an Err.
+func (l *Log) Failed() <-chan struct{} { return l.conn.ctx.Done() }
+
+// Fail takes the disk of the log out of use.
+func (l *Log) Fail(why error) { l.conn.fail(why) }
 
 // File is where the operations from Begin are submitted.
 func (l *Log) File() engine.File { return l.file }
@@ -71,9 +88,9 @@ func (l *Log) Begin(tag uint64, n int, fill func(payload []byte)) (op *engine.Op
 	fill(buf[headerSize : headerSize+n])
 	h := header{id: l.id, number: l.next, tag: tag, before: l.tag, length: uint32(n)}
 	h.put(buf)
-	l.next, l.tag = l.next+1, tag
+	l.next, l.tag, l.began = l.next+1, tag, time.Now()
 	l.live, l.needed = append(l.live, span{off, size, tag}), l.needed+1
-	l.device.backlog.Add(size)
+	l.conn.device.backlog.Add(size)
 	return &engine.Op{Kind: engine.WriteSync, Buf: buf, Off: off}, true
 }
 
@@ -94,20 +111,34 @@ func (l *Log) place(size int64) (off int64, ok bool) {
 
 // End takes the operation from Begin back, and returns its error. An error fails the device.
 func (l *Log) End(op *engine.Op) error {
-	l.device.written.Add(int64(len(op.Buf)))
+	l.conn.device.written.Add(int64(len(op.Buf)))
 	engine.Free(op.Buf)
 	if op.Err != nil {
-		l.device.Fail(op.Err)
+		l.Fail(op.Err)
 		return op.Err
 	}
 	l.durable = l.next - 1
+	if l.conn.device.Do == nil { // else the time is that of a test
+		l.timed(time.Since(l.began))
+	}
 	return nil
+}
+
+// timed notes how long a record has taken, and fails a slow SSD.
+func (l *Log) timed(took time.Duration) {
+	if took < SlowWrite {
+		l.slow, l.slowTime = 0, 0
+		return
+	}
+	if l.slow, l.slowTime = l.slow+1, l.slowTime+took; l.slow >= slowRecords && l.slowTime >= slowFor {
+		l.Fail(fmt.Errorf("%w: %d synced writes in a row took %v", ErrSlow, l.slow, l.slowTime.Round(time.Millisecond)))
+	}
 }
 
 // Release lets the records be overwritten whose tags are at most tag.
 func (l *Log) Release(tag uint64) {
 	for ; l.needed > 0 && l.live[len(l.live)-l.needed].tag <= tag; l.needed-- {
-		l.device.backlog.Add(-l.live[len(l.live)-l.needed].size)
+		l.conn.device.backlog.Add(-l.live[len(l.live)-l.needed].size)
 	}
 	l.live = slices.Delete(l.live, 0, len(l.live)-max(l.needed, 1))
 }
@@ -115,22 +146,34 @@ func (l *Log) Release(tag uint64) {
 // Forget takes the log out of the device's Stats. Only End and Close may follow.
 func (l *Log) Forget() {
 	l.Release(l.tag)
-	l.device.logs.Add(-1)
+	l.conn.logs.Add(-1)
 }
 
 // Close closes the file after Forget, and removes it unless the hard disk still depends on it. It may run beside End.
-// It does not wait for a device that has failed.
+// It leaves an SSD alone that has failed, and does not wait long for one that hangs.
 func (l *Log) Close(keep bool) error {
-	patience := closePatience
-	if l.device.Err() != nil {
-		patience = 0
+	c := l.conn
+	if c.err() != nil {
+		return nil
 	}
-	_, err := within(l.device, patience, func() (struct{}, error) {
+	closed := make(chan error, 1)
+	work := func() {
 		err := l.file.Close()
-		if !keep {
-			err = errors.Join(err, l.device.disk.Remove(l.file.Name()))
+		if c.acquire(nil) == nil {
+			err = errors.Join(err, c.drop(l, keep))
+			c.release()
 		}
-		return struct{}{}, err
-	})
-	return err
+		closed <- err
+	}
+	if c.device.Do != nil {
+		work()
+	} else {
+		go work()
+	}
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(closePatience):
+		return fmt.Errorf("the SSD has not answered for %v", closePatience)
+	}
 }

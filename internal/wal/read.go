@@ -22,7 +22,7 @@ type Wanted struct {
 // of all of them, but for a last one that was being written.
 func (d *Device) Read(w Wanted) ([][]byte, error) {
 	return within(d, startPatience, func() ([][]byte, error) {
-		f, err := d.disk.Open(fileName(w.Disk))
+		f, err := d.current.Load().disk.Open(fileName(w.Disk))
 		if err != nil {
 			return nil, err
 		}
@@ -135,6 +135,10 @@ type Record struct {
 // disk has long had, and those whose ends have been overwritten since.
 func Dump(f io.ReaderAt, size int64, fn func(Record) error) error {
 	records, err := scan(plainFile{f}, size)
+	if i := slices.IndexFunc(records, func(r record) bool { return r.off == 0 }); i >= 0 {
+		id := records[i].id // on a whole device, earlier logs may have left records behind those of this one
+		records = slices.DeleteFunc(records, func(r record) bool { return r.id != id })
+	}
 	for i := 0; i < len(records) && err == nil; i++ {
 		r := &records[i]
 		payload, bad := r.read()

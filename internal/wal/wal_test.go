@@ -38,7 +38,7 @@ func TestRing(t *testing.T) {
 		}
 		return d
 	}
-	l, err := stepped(disk).Create(1, 100)
+	l, err := stepped(disk).Create(1, 100, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,8 +67,8 @@ func TestRing(t *testing.T) {
 			l.Release(from - 1)
 		}
 	}
-	if l.Forget(); full == 0 || l.device.Stats().Backlog != 0 {
-		t.Errorf("it was full %d times; in the end %+v", full, l.device.Stats())
+	if l.Forget(); full == 0 || l.conn.device.Stats().Backlog != 0 {
+		t.Errorf("it was full %d times; in the end %+v", full, l.conn.device.Stats())
 	}
 }
 
@@ -90,7 +90,7 @@ func TestSSDHangsAtTheStart(t *testing.T) {
 			t.Error("it was read")
 		}
 		d = New(ssd, MinSize)
-		if _, err := d.Create(1, 1); err == nil || d.Err() == nil {
+		if _, err := d.Create(1, 1, nil); err == nil || d.Err() == nil {
 			t.Error("a log was made")
 		}
 	})

@@ -26,7 +26,7 @@ var walMutations = []aimed{
 	}, named("./segment", "TestWhatPassesTheWALBy")},
 	{mutation{
 		"wal-detached-early", "the hard disk gives the log up before it has its entries",
-		"segment/walwrite.go", "cmp.Or(s.frames.settle(), s.failed)", "cmp.Or(s.failed)",
+		"segment/walattach.go", "cmp.Or(s.frames.settle(), s.failed)", "cmp.Or(s.failed)",
 	}, named("./segment", "TestDetachWaitsForTheHardDisk")},
 	{mutation{
 		"wal-over-gap", "the log is replayed to an earlier copy of the hard disk",

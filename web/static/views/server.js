@@ -49,7 +49,7 @@ const about = (x) => [
   ["chunks", count(x.chunks)],
   ["reads", `${bytesRate(x.read_bytes_rate)}, ${count(x.read_ops_rate)} a second`],
   ["read cache", x.read_cache?.bytes > 0 && readCache(x.read_cache)],
-  ["SSD", x.ssd && [name(x.ssd.path), x.ssd.failed ? ", failed" : `, ${bytes(x.ssd.written_bytes)} written`]],
+  ["SSD", x.ssd && [name(x.ssd.path), `, ${x.ssd.state ?? (x.ssd.failed ? "failed" : "ok")}, ${bytes(x.ssd.written_bytes)} written`]],
   ["read cache on the SSD", x.ssd?.read_cache.limit_bytes > 0 && readCache(x.ssd.read_cache)],
   ["log on the SSD", x.ssd?.log_limit_bytes > 0 && `backlog ${bytes(x.ssd.log_backlog_bytes)} of ${bytes(x.ssd.log_limit_bytes)}`],
   ["writes", `${bytesRate(x.write_bytes_rate)}, ${count(x.write_ops_rate)} a second`],

@@ -265,12 +265,8 @@ func printSSDs(out io.Writer, servers []wire.ServerStatus) {
 		if d.Path == "" || s.State != "up" {
 			continue
 		}
-		state := "ok"
-		if d.Failed {
-			state = "failed"
-		}
 		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", head,
-			output.Printable(d.Path), output.Printable(s.Where()), state,
+			output.Printable(d.Path), output.Printable(s.Where()), output.Printable(string(d.Condition())),
 			units.Bytes(d.Cache.Bytes), units.Bytes(d.Cache.Limit), hitRate(d.Cache),
 			units.Bytes(d.Backlog), units.Bytes(d.LogSize), units.Bytes(d.Written))
 		head = ""

@@ -105,9 +105,11 @@ func TestStatusShowsSSDs(t *testing.T) {
 	ssd := wire.SSDUse{Path: "/srv/nvme", Cache: wire.CacheUse{Hits: 1, Misses: 1}, Backlog: 3 << 20}
 	printServers(&out, &wire.Status{Servers: []wire.ServerStatus{
 		{State: "up", Addr: "a:1", SSD: ssd}, {State: "up"}, {State: "up", SSD: wire.SSDUse{Path: "/gone", Failed: true}},
+		{State: "up", SSD: wire.SSDUse{Path: "/worn", Failed: true, State: "slow"}},
 	}})
 	got := strings.Join(strings.Fields(out.String()), " ")
-	if strings.Count(got, "BACKLOG") != 1 || !strings.Contains(got, "/srv/nvme a:1 ok 0 B 0 B 50 % 3.0 MiB") || !strings.Contains(got, " failed ") {
+	if strings.Count(got, "BACKLOG") != 1 || !strings.Contains(got, " slow ") ||
+		!strings.Contains(got, "/srv/nvme a:1 ok 0 B 0 B 50 % 3.0 MiB") || !strings.Contains(got, " failed ") {
 		t.Error(out.String())
 	}
 }

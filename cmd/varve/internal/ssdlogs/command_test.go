@@ -49,7 +49,7 @@ func crashed(t *testing.T, path string, disks ...uint64) (wanted []wal.Wanted) {
 	t.Helper()
 	d := use(t, path)
 	for _, disk := range disks {
-		l, err := wal.New(d, wal.MinSize).Create(disk, 1)
+		l, err := wal.New(d, wal.MinSize).Create(disk, 1, nil)
 		must(t, err)
 		op, _ := l.Begin(1, len("synced"), func(p []byte) { copy(p, "synced") })
 		op.Err = engine.Do(l.File(), op.Kind, op.Buf, op.Off)
