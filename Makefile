@@ -131,6 +131,13 @@ test-race: needs build
 torture:
 	VARVE_TORTURE=$(TIME) GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^(TestCrashEverywhere|TestCrashDuringReuse|TestCrashWithWAL|TestStorm)$$' ./segment
 
+# Cuts the power of a simulated chunkserver with an SSD, from CUTS seeds, and lets each next start meet a mishap: an SSD
+# that is late, renamed, swapped, slow or of another size, other disks, other memory. It takes a minute for 1,000.
+CUTS    ?= 10000
+.PHONY: power-cuts
+power-cuts:
+	GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^TestPowerCuts$$' ./chunkd -power-cuts $(CUTS)
+
 # Runs whole clusters in simulation, one from each seed: masters that are elected, and clusters with
 # user data, in turn with credentials, erasure codes and disasters. A failure prints how to replay it.
 # SIM=./test/sim/data runs the latter only.

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/segment"
 )
 
@@ -17,7 +16,7 @@ import (
 
 // openDir opens the engine of the directory or device: only to be read, if that is all that is possible and allowed.
 func (d *disk) openDir(cfg *Config) (err error) {
-	d.eng, err = open.Open(d.path, cfg.Backend, cfg.Log)
+	d.eng, err = cfg.openDisk(d.path, cfg.Backend, cfg.Log)
 	if errors.Is(err, syscall.EROFS) && d.marked && hasSuperblock(d.path) {
 		d.log.Warn("disk is mounted read-only; it is read until it is drained", "dir", d.path)
 		d.eng, err = segment.OpenReadOnly(d.path)

@@ -25,7 +25,7 @@ func all() []aimed {
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
 		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
-		publishMutations, lastMutations, keptMutations, cacheMutations, nameMutations, rareMutations, walMutations,
+		publishMutations, lastMutations, keptMutations, cacheMutations, nameMutations, rareMutations, walMutations, ssdMutations,
 		lostLogMutations)
 }
 
