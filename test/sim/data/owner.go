@@ -225,8 +225,8 @@ func (f fileOwner) Burying() {
 func (f fileOwner) WasSet(set *wire.SetAttr) {
 	m := f.m
 	// What was written here meanwhile was written before: the call has not returned. When the lease is over, other
-	// mounts may have come since.
-	if set.Valid&wire.SetSize == 0 && f.caps.Holds(inode.W) && (m.alive() || m.w.truth.files[f.ino].last == m) {
+	// mounts may have come since. So they may while the data is stranded.
+	if set.Valid&wire.SetSize == 0 && f.caps.Holds(inode.W) && !f.data.Stranded() && (m.alive() || m.w.truth.files[f.ino].last == m) {
 		m.w.truth.wrote(m, f.ino, 0, nil, f.attr.Mtime)
 	}
 	m.w.moment()
