@@ -69,7 +69,7 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 
 // keepClaimed takes from a session all that its claims do not stand for.
 func (m *Manager) keepClaimed(s *session, claimed map[inode.Ino]inode.Rights, c *Claims) {
-	var ended []inode.Ino
+	var ended []wire.Held
 	m.table.KeepOnly(s.id, func(ino inode.Ino, held inode.Rights) inode.Rights {
 		rights, named := claimed[ino]
 		switch {
@@ -80,12 +80,12 @@ func (m *Manager) keepClaimed(s *session, claimed map[inode.Ino]inode.Rights, c 
 			rights = claimable(s, ino, inode.R|inode.D)
 		}
 		if held&^rights&inode.W != 0 {
-			ended = append(ended, ino)
+			ended = append(ended, wire.Held{Ino: ino, Rights: held})
 		}
 		return rights
 	})
-	for _, ino := range ended {
-		m.endTenure(s.id, ino)
+	for _, h := range ended {
+		m.endTenure(s.id, h.Ino, h.Rights)
 	}
 	if len(c.Cached) > 0 {
 		m.setFilters(s, c.Cached)

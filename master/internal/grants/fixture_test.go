@@ -29,6 +29,7 @@ type fixture struct {
 	mounts map[uint64]*mount
 
 	grace, marked, barrier, unread bool
+	notesIgnored                   bool // by a recovery
 	recovering                     map[chunk.ID]bool
 }
 
@@ -59,7 +60,8 @@ func (f *fixture) Sizeless(inode.Ino) bool               { return f.unread }
 
 func (f *fixture) TrashAllows(_ uint64, _ inode.Ino, want inode.Rights) inode.Rights { return want }
 
-func (f *fixture) StartFile(session uint64, ino inode.Ino, _ bool) {
+func (f *fixture) StartFile(session uint64, ino inode.Ino, committed bool) {
+	f.notesIgnored = f.notesIgnored || committed
 	for _, k := range state.LeasesIn(f.State(), ino) {
 		if k.Lease == session {
 			f.Start(k.ID)
@@ -82,11 +84,11 @@ func (f *fixture) answer() (n int) {
 	return n
 }
 
-type mount struct{ gone, readOnly, barred, old bool }
+type mount struct{ gone, readOnly, barred, old, unseen bool }
 
 func (m *mount) Unknown() bool                     { return false }
 func (m *mount) Gone() bool                        { return m.gone }
-func (m *mount) Seen() bool                        { return true }
+func (m *mount) Seen() bool                        { return !m.unseen }
 func (m *mount) Widens()                           {}
 func (m *mount) LogLostWrite()                     {}
 func (m *mount) Reaches(inode.Ino) bool            { return true }

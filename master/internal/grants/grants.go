@@ -23,7 +23,6 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
@@ -31,6 +30,7 @@ import (
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/contention"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
 )
 
 // Host is the master's loop.
@@ -143,9 +143,13 @@ type tenure struct {
 	taken bool // from another writer, by a session that would have shared it
 }
 
-// endTenure follows the loss of W.
-func (m *Manager) endTenure(id uint64, ino inode.Ino) {
+// endTenure follows the loss of W by a session that has held some rights. A file can count as shared while that session was
+// its only writer: a new leader presumes what an outdated summary of another one allows.
+func (m *Manager) endTenure(id uint64, ino inode.Ino, held inode.Rights) {
 	delete(m.tenures, writer{id, ino})
+	if held&inode.S != 0 {
+		m.host.Recovery().StartFile(id, ino, true) // a sharer leaves no notes
+	}
 	if _, shared := m.shared[ino]; shared {
 		m.endShare(m.sessions[id], ino)
 	}
@@ -203,10 +207,13 @@ func (m *Manager) Leave(id uint64) {
 		return
 	}
 	m.table.EndAll(id, nil)
-	written := slices.Collect(m.table.Written(id))
+	var written []wire.Held
+	for ino := range m.table.Written(id) {
+		written = append(written, wire.Held{Ino: ino, Rights: m.table.Held(ino, id)})
+	}
 	m.table.Leave(id)
-	for _, ino := range written {
-		m.endTenure(id, ino)
+	for _, h := range written {
+		m.endTenure(id, h.Ino, h.Rights)
 	}
 	m.openers.replace(s, nil)
 	m.setFilters(s)

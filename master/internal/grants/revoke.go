@@ -190,10 +190,10 @@ func (m *Manager) SeizeRevoked(id uint64) {
 // keep leaves a session no more than mask on ino. The leases that it has not ended go into recovery with W. committed:
 // the mount has committed all that it did.
 func (m *Manager) keep(id uint64, ino inode.Ino, mask inode.Rights, committed bool) {
-	lost := m.table.Held(ino, id) &^ mask
+	held := m.table.Held(ino, id)
 	m.table.Keep(ino, id, mask)
-	if lost&inode.W != 0 {
-		m.endTenure(id, ino)
+	if held&^mask&inode.W != 0 {
+		m.endTenure(id, ino, held)
 		m.host.Recovery().StartFile(id, ino, committed)
 	}
 }

@@ -113,7 +113,6 @@ func (m *Manager) GrantShared(id uint64, ino inode.Ino) {
 
 // endShare follows the end of a session's W on a file that is shared, and frees its chunks.
 func (m *Manager) endShare(s *session, ino inode.Ino) {
-	m.host.Recovery().StartFile(s.id, ino, true) // a sharer leaves no notes
 	for _, index := range slices.Sorted(maps.Keys(s.chunks[ino])) {
 		k := s.chunks[ino][index]
 		k.free()

@@ -103,3 +103,25 @@ func TestSeizedSharerLearnsOfChanges(t *testing.T) {
 		t.Error("a write does not count")
 	}
 }
+
+// The summary of b is from the time when it shared the file. Since then a has had it alone, and has noted its size with the
+// chunkservers only.
+func TestNotesOfAWriterBesideAPresumedSharer(t *testing.T) {
+	for name, end := range map[string]func(*Manager, inode.Ino){
+		"it returns without": func(m *Manager, _ inode.Ino) { m.Confirm(a, Claims{}) },
+		"its session ends":   func(m *Manager, _ inode.Ino) { m.Leave(a) },
+		"it is seized":       func(m *Manager, ino inode.Ino) { m.Seize(a, ino, 0) },
+	} {
+		f := newFixture(t)
+		f.Apply(&state.Lease{Ino: f.file, Count: 1})
+		f.m.Inherit(a, true)
+		f.mounts[a].unseen = true
+		f.m.sessions[b].summary.add(state.Listed{Ino: f.file, Rights: inode.SharedW})
+		if f.m.Presume([]uint64{a, b}); !f.m.Shares(b, f.file) {
+			t.Fatal("the share is not presumed")
+		}
+		if end(f.m, f.file); f.notesIgnored || len(f.recovering) != 1 {
+			t.Errorf("%s: the notes are ignored: %t; in recovery: %v", name, f.notesIgnored, f.recovering)
+		}
+	}
+}
