@@ -164,7 +164,7 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 	if shared != 0 || judge && (leaving || s.rule != 0) || s.flags&(flawAny|slotOneHost) != 0 {
 		misplaced = p.layout.review(s)
 	}
-	if p.hold != 0 || s.flags&(slotLeased|slotBusy) != 0 {
+	if p.hold != 0 && !unsure || s.flags&(slotLeased|slotBusy) != 0 {
 		return // there will be a sweep, LeaseEnd or Done
 	}
 	switch need := s.need(); {

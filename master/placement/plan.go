@@ -207,7 +207,7 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	if p.layout.setRule(s, w.Rule) || s.goal() != w.Goal { // the sweep of Reclassify has not come by yet
 		p.Changed(id)
 	}
-	if p.Stripes().supersede(now, ref, &w) {
+	if p.hold == 0 && p.Stripes().supersede(now, ref, &w) {
 		return settled
 	}
 	hot := s.need() == class.Endangered
@@ -230,6 +230,8 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	switch {
 	case v.unsure >= 0:
 		return p.verify(ref, v.unsure, &w, out)
+	case p.hold != 0: // there will be a sweep
+		return settled
 	case len(v.valid) == 0:
 		return p.Healing().heal(now, ref, &v, &w, out)
 	case len(v.valid)+v.coming < goal:

@@ -127,6 +127,7 @@ func (s *server) vacant() bool {
 
 // Start says which servers the changelog knows. Nothing is repaired or removed
 // until all of them have come and told what they have, or Config.Delay is over.
+// Unsure copies are verified meanwhile: writers wait for them, and so do disks that lack their logs.
 func (p *Placement) Start(now int64, known []chunk.Server) {
 	p.hold = now + p.cfg.Delay
 	for _, id := range known {

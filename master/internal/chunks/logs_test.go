@@ -171,3 +171,28 @@ func TestEmptiedLeaseIsNamed(t *testing.T) {
 	_, err := await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, pipeline.Request{}, done) })
 	wantCode(t, "filerepair before the end of the lease", err, status.Again)
 }
+
+// TestLostLogOfAMovedDisk: the set has the chunkserver that has written the log, and not the one that has the disk now.
+func TestLostLogOfAMovedDisk(t *testing.T) {
+	c := newCluster(t, 3)
+	_, loc := c.create()
+	writer, _ := c.members(loc)
+	reply, err := c.Audits.Audit(c.server(c.other(loc)).conn, &wire.Audit{LogLost: true, Writer: writer.reg.Server})
+	if c.must(err); !slices.Equal(reply.Suspects, []wire.Suspect{{Chunk: loc.Chunk, Version: 1}}) {
+		t.Errorf("the suspects are %+v", reply.Suspects)
+	}
+}
+
+// TestCopiesAreVerifiedWhileADiskWaits: a new leader repairs nothing before all have reported. But the end of an inherited
+// lease leaves copies unsure, and the disk waits for a valid one.
+func TestCopiesAreVerifiedWhileADiskWaits(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	c.server(1).copies[loc.Chunk].doubted = true
+	c.server(1).die()
+	c.leadAnew()
+	c.server(1).awaitLog()
+	c.finish(ino, loc)
+	c.wantRisks()
+}

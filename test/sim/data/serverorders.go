@@ -92,7 +92,9 @@ func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) {
 }
 
 func (h orderHost) Report() error {
-	h.leader = h.conn
+	if h.leader = h.conn; h.h.ssd.closed() {
+		return nil
+	}
 	if err := h.showDoubts(h.conn); err != nil {
 		return err
 	}
