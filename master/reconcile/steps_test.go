@@ -94,6 +94,7 @@ func TestNotesThatSuffice(t *testing.T) {
 		{"the same, after a copy was dropped", func(f *Facts) { f.Set, f.Chunk.Min = nil, 5 }, []Answer[wire.NoteReply]{answer(1, 4, nil), answer(2, 0, status.Closed)}, false},
 		{"the set is not known, and two are away", func(f *Facts) { f.Set, f.Away = nil, 2 }, []Answer[wire.NoteReply]{answer(1, 4, nil)}, false},
 		{"the same, for long", func(f *Facts) { f.Set, f.Away, f.Now = nil, 2, 1e18 }, []Answer[wire.NoteReply]{answer(1, 4, nil)}, false},
+		{"the set is not known, one is away and one has lost writes", func(f *Facts) { f.Set, f.Away = nil, 1 }, []Answer[wire.NoteReply]{answer(1, 0, nil)}, false},
 		{"a member may have lost its copy", func(f *Facts) { f.Witnesses = nil }, []Answer[wire.NoteReply]{answer(1, 0, status.NoChunk), answer(2, 0, status.Timeout)}, false},
 	} {
 		f := leased(1, 0)
@@ -342,4 +343,21 @@ func TestOutdatedCopyWithData(t *testing.T) {
 	r.Heard(f)
 	r.Digests = []digest{{1, nil, wire.DigestReply{Length: 5}}, {2, status.NoChunk, wire.DigestReply{}}}
 	wants(t, r.Compared(f), Abandon)
+}
+
+// TestLostWritesOfAMovedDisk: chunkserver 3 has the disk of a member, with an empty copy.
+func TestLostWritesOfAMovedDisk(t *testing.T) {
+	version := func(n *wire.NoteReply) chunk.Version { return n.Version }
+	for _, c := range []struct {
+		without []chunk.Server // members
+		want    int
+	}{{nil, 1}, {[]chunk.Server{1}, 1}, {[]chunk.Server{1, 2}, 0}} {
+		answers := []Answer[wire.NoteReply]{{Server: 3}}
+		for _, id := range c.without {
+			answers = append(answers, Answer[wire.NoteReply]{Server: id, Err: status.NoChunk})
+		}
+		if got := lostWrites(leased(1, 0), answers, version); got != c.want {
+			t.Errorf("%v have no copy: %d have lost writes, want %d", c.without, got, c.want)
+		}
+	}
 }
