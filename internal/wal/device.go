@@ -24,7 +24,7 @@ const (
 	MinSize = 64 << 10
 	MaxSize = 32 << 20
 
-	startPatience = 30 * time.Second // for reading or making a log
+	startPatience = 30 * time.Second // for making a log
 	closePatience = 5 * time.Second
 )
 
@@ -118,27 +118,4 @@ func (d *Device) do(f engine.File, kind engine.Kind, buf []byte, off int64) erro
 		return d.Do(f, kind, buf, off)
 	}
 	return engine.Do(f, kind, buf, off)
-}
-
-// within returns the result of work, or fails the device if that takes too long. The work then goes on unwatched.
-func within[T any](d *Device, patience time.Duration, work func() (T, error)) (T, error) {
-	if d.Do != nil {
-		return work()
-	}
-	var result, none T
-	done, late := make(chan error, 1), time.NewTimer(patience)
-	defer late.Stop()
-	go func() {
-		var err error
-		result, err = work()
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return result, err
-	case <-late.C:
-		err := fmt.Errorf("the SSD has not answered for %v", patience)
-		d.Fail(err)
-		return none, err
-	}
 }

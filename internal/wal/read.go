@@ -21,17 +21,13 @@ type Wanted struct {
 // Read returns the payloads of the records with the tag w.From or a higher one, oldest first. It fails unless it is sure
 // of all of them, but for a last one that was being written.
 func (d *Device) Read(w Wanted) ([][]byte, error) {
-	return within(d, startPatience, func() ([][]byte, error) {
-		f, err := d.current.Load().disk.Open(fileName(w.Disk))
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = f.Close() }() // nothing was written
-		// If only the process has died, its last record may be in the SSD's cache. A later Read must find it, too. An SSD that
-		// has failed may refuse this and still be readable.
-		_ = d.do(f, engine.Sync, nil, 0)
-		return w.ReadFile(f, f.Size())
-	})
+	f, err := d.current.Load().disk.Open(w.File())
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // nothing was written
+	_ = d.do(f, engine.Sync, nil, 0) // as in ReadPath
+	return w.ReadFile(f, f.Size())
 }
 
 // ReadFile is Device.Read for the file of a log, which is durable.
