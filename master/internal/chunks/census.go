@@ -196,7 +196,7 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
 			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
 			ScrubBehind: time.Duration(d.Scrub.Behind).Seconds(), ReadOnly: d.ReadOnly,
-			Amplification: float64(d.Amplification) / 100, Held: d.Held, AwaitsLog: d.Awaits.ID != 0 && s.connected(),
+			Amplification: float64(d.Amplification) / 100, Held: d.Held, AwaitsLog: awaitsLog(*d) && s.connected(),
 		}
 		out.Disks[i].Labels, _ = c.diskLabels(s.id, d)
 		s.loads[d.ID].describe(&out.Disks[i], at)

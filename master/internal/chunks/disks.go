@@ -53,6 +53,14 @@ func (t *Disks) Away() int { return len(t.table.Away()) }
 // unsettled counts the chunkservers that lack a disk on which a lease may depend.
 func (t *Disks) unsettled() int { return t.table.UnsettledServers() }
 
+// unsettledAmongReady counts those of them that are ready. The others are among the absentees.
+func (t *Disks) unsettledAmongReady() int {
+	if t.unsettled() == 0 {
+		return 0
+	}
+	return t.orders.servers.count(func(s *server) bool { return s.ready() && t.table.Unsettled(s.id) })
+}
+
 // observe takes in the disks of a chunkserver's registration or heartbeat, and reports whether one has arrived.
 func (t *Disks) observe(s *server) bool {
 	left, arrived := t.table.Observe(t.nanos(), s.id, s.beat.Disks)

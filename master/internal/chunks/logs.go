@@ -27,6 +27,7 @@ type Logs struct {
 	servers  *Servers
 	orders   *orders
 	replicas *Replicas
+	disks    *Disks
 	audits   *Audits
 
 	checking bool
@@ -49,10 +50,12 @@ type awaited struct {
 	disk   uint64
 }
 
+func awaitsLog(d wire.Disk) bool { return d.Awaits.ID != 0 }
+
 func (l *Logs) awaited() (list []awaited) {
 	for _, s := range l.servers.sorted() {
 		for i := range s.beat.Disks {
-			if d := &s.beat.Disks[i]; s.connected() && d.Awaits.ID != 0 {
+			if d := &s.beat.Disks[i]; s.connected() && awaitsLog(*d) {
 				list = append(list, awaited{d.Awaits, s, d.ID})
 			}
 		}
@@ -126,8 +129,9 @@ func (l *Logs) endLeases(writers []chunk.Server, at uint32, none bool, done func
 	}
 	var leases []state.ChunkInfo
 	at = l.host.State().LeasesFrom(at, ScanStep, func(c state.ChunkInfo) { leases = append(leases, c) })
+	atRisk := l.leaseTest(writers)
 	for i := range leases {
-		if c := &leases[i]; l.leaseAtRisk(writers, c) {
+		if c := &leases[i]; atRisk(c) {
 			none = false
 			l.host.RevokeWrite(c.Ino)
 		} else if l.replicas.onlyInvalid(c.ID) {
@@ -141,23 +145,23 @@ func (l *Logs) endLeases(writers []chunk.Server, at uint32, none bool, done func
 	l.host.Post(func() { l.endLeases(writers, at, none, done) })
 }
 
-// leaseAtRisk reports whether a waiting disk may be in the set of a lease, and no member is known to serve. Parts are not
-// written through a log.
+// leaseTest returns what tells, in this turn of the loop, whether a lease is at risk: one of some chunkservers may be in its
+// set, and no member is known to serve. Parts are not written through a log.
 //
-// If the set is not known, a valid copy from before the lease counts as a member, as for reconcile.lostWrites: the others
-// were made stale before the first write. But not if the waiting disks alone may have been a whole set.
-func (l *Logs) leaseAtRisk(writers []chunk.Server, c *state.ChunkInfo) bool {
-	members := 0
-	for _, id := range writers {
-		if l.audits.mayBeMember(id, c.ID) {
-			members++
+// If the set is not known, a valid copy from before the lease counts as a member, as it will for reconcile.lostWrites: the
+// others were made stale before the first write. But not if those that have lost writes, or may yet, can be a whole set.
+func (l *Logs) leaseTest(writers []chunk.Server) (atRisk func(*state.ChunkInfo) bool) {
+	away, lacking := l.servers.absentees(), l.disks.unsettledAmongReady()
+	return func(c *state.ChunkInfo) bool {
+		mayBeMember := func(id chunk.Server) bool { return l.audits.mayBeMember(id, c.ID) }
+		if c.Part || c.Reserved || !slices.ContainsFunc(writers, mayBeMember) {
+			return false
 		}
+		current := l.replicas.current(c.ID)
+		onlyMembers := len(l.replicas.plan.LeaseSet(c.ID)) > 0 || c.Fresh || c.Min == c.Version
+		unproved := away.count(c) + lacking + len(l.replicas.holders(c.ID)) - current
+		return current == 0 || !onlyMembers && unproved >= int(c.Goal)
 	}
-	if members == 0 || c.Part || c.Reserved {
-		return false
-	}
-	onlyMembers := len(l.replicas.plan.LeaseSet(c.ID)) > 0 || c.Fresh || c.Min == c.Version
-	return l.replicas.current(c.ID) == 0 || !onlyMembers && members >= int(c.Goal)
 }
 
 // endIfEmptied revokes a lease all of whose copies have lost writes. Its writer may be dead, and the file must be named and
@@ -255,9 +259,9 @@ func (l *Logs) Risks(at uint64, done func(risks []chunk.ID, next uint64, err err
 		})
 	default:
 		var risks []chunk.ID
-		writers := writersOf(logs)
+		atRisk := l.leaseTest(writersOf(logs))
 		next := l.host.State().LeasesFrom(uint32(at), ScanStep, func(c state.ChunkInfo) {
-			if l.leaseAtRisk(writers, &c) {
+			if atRisk(&c) {
 				risks = append(risks, c.ID)
 			}
 		})
@@ -278,6 +282,6 @@ func (l *Logs) Discard(args *wire.DiscardLogsArgs, by string, done func(*wire.Em
 		done(&wire.Empty{}, err)
 		return
 	}
-	e := wire.Event{By: by, Text: fmt.Sprintf("the operator has discarded the logs of %d disks", len(logs))}
+	e := wire.Event{By: by, Text: fmt.Sprintf("the operator has discarded %d of its logs", len(logs))}
 	l.discard(logs, s.ID, e, func(err error) { done(&wire.Empty{}, err) })
 }

@@ -112,8 +112,10 @@ func TestLeaseOnWaitingDisksIsEnded(t *testing.T) {
 	if c.wantRisks(loc.Chunk); !slices.Contains(c.host.preempted, ino) {
 		t.Error("the lease is not revoked")
 	}
+	_, err := await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, pipeline.Request{}, done) })
+	wantCode(t, "filerepair while the disks wait", err, status.Busy)
 	args := &wire.DiscardLogsArgs{Server: a.reg.Addr, Disks: []string{DiskID(a.reg.Disks[0].ID)}}
-	_, err := await(c, func(done func(*wire.Empty, error)) { c.Logs.Discard(args, "anna", done) })
+	_, err = await(c, func(done func(*wire.Empty, error)) { c.Logs.Discard(args, "anna", done) })
 	e := c.host.Events[len(c.host.Events)-1]
 	if c.must(err); a.orders[wire.KindDiscardLogs] != 1 || b.orders[wire.KindDiscardLogs] != 0 || e.By != "anna" {
 		t.Errorf("the orders are %v and %v, the event is %+v", a.orders, b.orders, e)
@@ -195,4 +197,28 @@ func TestCopiesAreVerifiedWhileADiskWaits(t *testing.T) {
 	c.server(1).awaitLog()
 	c.finish(ino, loc)
 	c.wantRisks()
+}
+
+// TestUnwrittenLeaseNeedsNoOperator: a file was created just before the power cut. Two copies would have had its note.
+func TestUnwrittenLeaseNeedsNoOperator(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create()
+	c.server(1).die()
+	c.host.closed = true
+	c.leadAnew()
+	c.server(1).awaitLog()
+	c.wantRisks()
+}
+
+// TestSecondLostLogUnderAnUnwrittenLease: with two emptied copies, recovery would not take the third for a member.
+func TestSecondLostLogUnderAnUnwrittenLease(t *testing.T) {
+	c := newCluster(t, 3)
+	ino, _ := c.store()
+	loc := c.lease(Mount{}, ino)
+	emptied, _ := c.members(loc)
+	emptied.copies[loc.Chunk].version = 0
+	c.server(c.other(loc)).die()
+	c.leadAnew()
+	c.server(c.other(loc)).awaitLog()
+	c.wantRisks(loc.Chunk)
 }

@@ -122,7 +122,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		reclassifier: reclassifier, Tokens: tokens,
 		Coding: coding, Converter: converter, Streams: streams, reservations: reservations, Rollback: t.rollback,
 		Verifier: audits.verifier, Audits: audits,
-		Logs: &Logs{term: t, servers: servers, orders: orders, replicas: replicas, audits: audits},
+		Logs: &Logs{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, audits: audits},
 	}
 }
 

@@ -117,6 +117,9 @@ func (s *Salvage) noneAway(k *state.ChunkSlot) error {
 		name := fmt.Sprintf("%s (%v)", known.Addr, known.ID)
 		current := func(c placement.CopyInfo) bool { return c.Server == known.ID && c.State != placement.Stale }
 		switch server := s.servers.byID[known.ID]; {
+		case server.connected() && slices.ContainsFunc(server.beat.Disks, awaitsLog):
+			return status.Errorf(status.Busy, "chunk %d: disks of chunkserver %s wait for the logs on their SSD, and may have "+
+				"a copy; bring the SSD back or, if it is lost, use 'varve disk discard-log'; nothing was changed", k.Index, name)
 		case server.ready():
 		case server.connected():
 			return status.Errorf(status.Again, "chunk %d: chunkserver %s is still reporting its copies", k.Index, name)
@@ -157,6 +160,17 @@ func (s *Salvage) stillLost(k *state.ChunkSlot) error {
 	return s.noneAway(k)
 }
 
+// leased returns an error for a chunk with a lease that may turn out to be lost when that ends.
+func (s *Salvage) leased(k *state.ChunkSlot) error {
+	if s.replicas.current(k.ID) > 0 {
+		return nil
+	}
+	if err := s.noneAway(k); err != nil || !s.replicas.onlyInvalid(k.ID) {
+		return err
+	}
+	return status.Errorf(status.Again, "chunk %d: its lease has not ended yet", k.Index)
+}
+
 // salvageJob is the work on one file.
 type salvageJob struct {
 	*Salvage
@@ -178,10 +192,8 @@ func (j *salvageJob) result() *wire.RepairReply {
 func (j *salvageJob) find() (err error) {
 	j.host.State().FileChunks(j.ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
 		j.chunks = uint64(k.Index) + 1
-		if k.Lease != 0 && j.replicas.onlyInvalid(k.ID) {
-			err = cmp.Or(j.noneAway(&k), status.Errorf(status.Again, "chunk %d: its lease has not ended yet", k.Index))
-		}
 		if k.Lease != 0 {
+			err = j.leased(&k)
 			return err == nil
 		}
 		var readable bool

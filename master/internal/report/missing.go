@@ -17,6 +17,8 @@ func (f *findings) missing() {
 	}
 	p := wire.Problem{Kind: "missing", Level: wire.LevelLost, Text: l.missingText(n), Command: "varve missing"}
 	switch away := l.away(); {
+	case l.awaitsLogs():
+		p.Level, p.Remedy = wire.LevelRisk, seeAwaitedLogs
 	case !l.Complete:
 		p.Level, p.Remedy = wire.LevelNote, "Wait: chunkservers are still telling what they have."
 	case l.Searching:

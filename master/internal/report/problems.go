@@ -106,13 +106,17 @@ func (f *findings) reconciling() {
 	l := f.Leader
 	switch away := l.away(); {
 	case l.Stalled > 0 && len(away) > 0:
-		f.add(wire.Problem{
+		p := wire.Problem{
 			Kind: "files-wait", Level: wire.LevelRisk,
 			Text: fmt.Sprintf("%d files wait for copies that may have their last synced writes: %s. Away: %s.",
 				l.Stalled, firstOf(l.StalledPaths, l.Stalled), firstOf(away, len(away))),
 			Remedy: "Bring back the chunkservers and disks that are away. If one is lost for good, run varve server forget " +
 				"or varve disk forget with --force: the files go on from the other copies, without what only it had.",
-		})
+		}
+		if l.awaitsLogs() {
+			p.Remedy = seeAwaitedLogs
+		}
+		f.add(p)
 	case l.Recovering > 0:
 		p := wire.Problem{
 			Kind: "reconciling", Level: wire.LevelNote, Remedy: passes,

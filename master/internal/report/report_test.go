@@ -89,6 +89,9 @@ func TestProblems(t *testing.T) {
 			l.Servers[0].Maintenance, l.Servers[0].Until = true, 60*second
 		}},
 		{"disk-failed", "/d of chunkserver a:9422", func(_ *Input, l *Leader) { l.Servers[0].Disks[0].State = "failed" }},
+		{"disk-awaits-log", "it waits for its log", func(_ *Input, l *Leader) {
+			l.Servers[0].Disks[0] = wire.DiskStatus{Path: "/d", State: "failed", Error: "it waits for its log", AwaitsLog: true}
+		}},
 		{"disk-missing", "runs without it", func(_ *Input, l *Leader) { l.Servers[0].Disks[0].State = wire.DiskMissing }},
 		{"server-unreachable", "at a:9422: refused", func(_ *Input, l *Leader) {
 			l.Peers[0].Unreachable, l.OutOfReach = errors.New("refused"), []chunk.Server{1}

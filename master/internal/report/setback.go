@@ -72,6 +72,16 @@ func lostLogProblem(e *state.Event, ago string, missing bool) wire.Problem {
 	return p
 }
 
+// awaitsLogs reports whether any disk waits for its log.
+func (l *Leader) awaitsLogs() bool {
+	return slices.ContainsFunc(l.Servers, func(s wire.ServerStatus) bool {
+		return slices.ContainsFunc(s.Disks, func(d wire.DiskStatus) bool { return d.AwaitsLog })
+	})
+}
+
+// seeAwaitedLogs is the remedy for what follows from that.
+const seeAwaitedLogs = "See first the disks that wait for their logs."
+
 // awaitedLogs reports the disks of a chunkserver that wait for their logs.
 func (f *findings) awaitedLogs(s *wire.ServerStatus) {
 	waiting := slices.DeleteFunc(slices.Clone(s.Disks), func(d wire.DiskStatus) bool { return !d.AwaitsLog })
@@ -83,7 +93,7 @@ func (f *findings) awaitedLogs(s *wire.ServerStatus) {
 		text += fmt.Sprintf(" Further disks there that wait: %d.", len(waiting)-1)
 	}
 	f.add(wire.Problem{
-		Kind: "disk-awaits-log", Level: wire.LevelWarning, Server: s.ID, Disk: waiting[0].Path, Text: text,
+		Kind: "disk-awaits-log", Level: wire.LevelRisk, Server: s.ID, Disk: waiting[0].Path, Text: text,
 		Remedy: "Mount or connect the SSD: the chunkserver takes it by itself, and nothing is lost. The disks also go on " +
 			"as soon as other copies are known to have all those writes, so start the chunkservers that are down. If " +
 			"the SSD is dead, the command shows what it costs to do without.",

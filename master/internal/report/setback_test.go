@@ -22,3 +22,16 @@ func TestSetBackDisk(t *testing.T) {
 		t.Errorf("two days later: %+v", a)
 	}
 }
+
+// TestLostSSDIsBlamedOnlyIfItMayHaveCostWrites: chunks may be missing for another reason.
+func TestLostSSDIsBlamedOnlyIfItMayHaveCostWrites(t *testing.T) {
+	for text, want := range map[string]string{wire.OtherCopiesHaveIt: "missing", "": "ssd-lost"} {
+		in := healthy()
+		in.Leader.Events = state.EventLog{{Time: in.Now, Kind: string(wire.EventServerSSDLost), Subject: "a:9422", ID: "1", Text: text}}
+		in.Leader.Chunks.Missing = 1
+		a := Status(in).Advice
+		if len(a) != 2 || a[0].Kind != want || (a[1].Level == wire.LevelNote) != (want == "missing") {
+			t.Errorf("after %q: %+v", text, a)
+		}
+	}
+}
