@@ -78,18 +78,13 @@ type stuck struct {
 	until chan struct{}
 }
 
-func (s stuck) Open(name string) (engine.File, error) { <-s.until; return s.Disk.Open(name) }
-func (s stuck) Remove(name string) error              { <-s.until; return s.Disk.Remove(name) }
+func (s stuck) Remove(name string) error { <-s.until; return s.Disk.Remove(name) }
 
 func TestSSDHangsAtTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ssd := stuck{sim.New(sim.Config{}), make(chan struct{})}
 		defer close(ssd.until)
 		d := New(ssd, MinSize)
-		if _, err := d.Read(Wanted{}); err == nil || d.Err() == nil {
-			t.Error("it was read")
-		}
-		d = New(ssd, MinSize)
 		if _, err := d.Create(1, 1, nil); err == nil || d.Err() == nil {
 			t.Error("a log was made")
 		}
