@@ -4,81 +4,26 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
+
+	"github.com/varvefs/varve/internal/datadir"
 )
 
-// mountPoints is a directory with an empty file for each mount point below which a disk has served; "": there is none.
-// It is on the system's disk, since the list on the disks themselves (known.go) is of no use while none is mounted.
-// The chunkservers of a host can share it.
+// mountPoints is the datadir.MountPoints of the disks. The list on the disks themselves (known.go) is of no use while
+// none is mounted.
 type mountPoints string
 
 var errNotMounted = errors.New("is it mounted?")
 
-func (m mountPoints) file(point string) string {
-	return filepath.Join(string(m), url.PathEscape(point))
-}
+func (m mountPoints) file(point string) string    { return datadir.MountPoints(m).File(point) }
+func (m mountPoints) note(dir string) error       { return datadir.MountPoints(m).Note(dir) }
+func (m mountPoints) unmounted(dir string) string { return datadir.MountPoints(m).Unmounted(dir) }
 
-// ancestors yields a directory, which need not exist, and those above it but the root, without symbolic links.
-func ancestors(dir string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		at, err := filepath.Abs(dir)
-		for ; err == nil; at = filepath.Dir(at) {
-			if real, err := filepath.EvalSymlinks(at); err == nil {
-				at = real
-			}
-			if at == "/" || !yield(at) {
-				return
-			}
-		}
-	}
-}
-
-func isMountPoint(dir string) bool {
-	var own, above syscall.Stat_t
-	return syscall.Stat(dir, &own) == nil && syscall.Stat(filepath.Dir(dir), &above) == nil && own.Dev != above.Dev
-}
-
-// note records where a disk that serves is mounted, and forgets the mount points on the way there that are none now.
-func (m mountPoints) note(dir string) error {
-	if m == "" {
-		return nil
-	}
-	for at := range ancestors(dir) {
-		_, err := os.Stat(m.file(at))
-		switch mounted := isMountPoint(at); {
-		case mounted && errors.Is(err, fs.ErrNotExist):
-			return errors.Join(os.MkdirAll(string(m), 0o755), os.WriteFile(m.file(at), nil, 0o644))
-		case mounted:
-			return err
-		case err == nil:
-			if err := os.Remove(m.file(at)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// unmounted returns the place at or above a directory where a disk used to be mounted, and is not; "": there is none.
-func (m mountPoints) unmounted(dir string) string {
-	for at := range ancestors(dir) {
-		if m == "" || isMountPoint(at) {
-			break
-		}
-		if _, err := os.Stat(m.file(at)); err == nil {
-			return at
-		}
-	}
-	return ""
-}
-
-// check refuses an empty directory that lies where a disk used to be mounted.
+// check refuses an empty directory that lies where a disk is to be mounted.
 func (m mountPoints) check(dir string) error {
 	if at := m.unmounted(dir); at != "" {
 		return fmt.Errorf("there is nothing in it, and a disk belongs on %s: %w If it is lost, take it out of chunkd.dirs; "+

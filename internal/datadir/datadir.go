@@ -1,7 +1,8 @@
 // Package datadir finds out why a daemon cannot use a directory or device for its data, and names the remedy: the
-// cause is the owner or mode of something on the way, or the sandbox of the daemon's systemd unit.
+// cause is the owner or mode of something on the way, or the sandbox of the daemon's systemd unit, or a file system
+// that is not mounted.
 //
-// The chunkserver and the commands of master and metalogger call it. It has no state.
+// The chunkserver and the commands of master, metalogger and mount call it. Its only state is the files of MountPoints.
 package datadir
 
 import (
