@@ -33,7 +33,7 @@ func TestPrecedence(t *testing.T) {
 
 func TestRefused(t *testing.T) {
 	for text, want := range map[string]string{
-		"[master]\nnmae = \"x\"\n":             ":2: unknown key \"master.nmae\"; the keys of [master] are dir, name",
+		"[master]\nnmae = \"x\"\n":             ":2: unknown key \"master.nmae\"; the keys of [master] are dir, state, name",
 		"[mastr]\ndir = \"x\"\n":               "unknown key \"mastr",
 		"\n[mount]\nwrite-buffer = \"much\"\n": ":3: ",
 		"[mount]\nwrite-buffer = \"1KiB\"\n":   "1KiB is less than 8MiB",

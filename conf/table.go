@@ -22,6 +22,7 @@ type Cluster struct {
 // Master is the section of 'varve master'.
 type Master struct {
 	Dir           string   `toml:"dir" default:"/var/lib/varve/master" help:"directory for changelog and images"`
+	State         string   `toml:"state" default:"/var/lib/varve/master-state" help:"directory on the system's disk in which the mount point of master.dir is noted, so that the master does not start while it is not mounted; empty: only /etc/fstab counts"`
 	Name          string   `toml:"name" default:"" help:"name in 'varve status'; empty: the host's name"`
 	Clients       Addr     `toml:"clients" default:"0.0.0.0:9421" help:"listen for mounts and tools here"`
 	Chunkservers  Addr     `toml:"chunkservers" default:"0.0.0.0:9420" help:"listen for chunkservers here"`
@@ -53,6 +54,7 @@ type Master struct {
 // Metalog is the section of 'varve metalogger'.
 type Metalog struct {
 	Dir    string   `toml:"dir" default:"/var/lib/varve/metalogger" help:"directory for changelog and images"`
+	State  string   `toml:"state" default:"/var/lib/varve/metalogger-state" help:"directory on the system's disk in which the mount point of metalogger.dir is noted, so that the metalogger does not start while it is not mounted; empty: only /etc/fstab counts"`
 	Name   string   `toml:"name" default:"" help:"name in 'varve status'; empty: the host's name"`
 	ID     int      `toml:"id" default:"0" check:"0..1000000" help:"this metalogger's number in cluster.voters; 0: the one whose host is this one"`
 	Raft   Addr     `toml:"raft" default:"" help:"listen for other voters here; empty: every address, at the port that cluster.voters says"`

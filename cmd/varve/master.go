@@ -45,13 +45,27 @@ func masterCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := datadir.Check(f.Master.Dir); err != nil {
+		if err := checkVoterDir(f, f.Master.Dir, f.Master.State); err != nil {
 			return fmt.Errorf("master.dir: %w", err)
 		}
 		answerHangups(c, f, s.Load)
 		return datadir.Explain(runMaster(c, f), f.Master.Dir)
 	})
 	return c
+}
+
+// checkVoterDir refuses the directory of a master or metalogger if it would lose the changelog, or is not mounted yet.
+// The service manager starts the process again.
+func checkVoterDir(f *conf.File, dir, state string) error {
+	points := datadir.MountPoints(state)
+	if err := cmp.Or(datadir.Check(dir), points.Require(dir)); err != nil {
+		return err
+	}
+	if err := points.Note(dir); err != nil {
+		output.Logger(f.Cluster.Log).Warn("the mount point of the directory is not noted; see the settings master.state "+
+			"and metalogger.state", "dir", dir, "err", err)
+	}
+	return nil
 }
 
 // guarded tells whether the master runs below a supervisor: to have its death told, for

@@ -33,7 +33,7 @@ func metaloggerCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := datadir.Check(f.Metalog.Dir); err != nil {
+		if err := checkVoterDir(f, f.Metalog.Dir, f.Metalog.State); err != nil {
 			return fmt.Errorf("metalogger.dir: %w", err)
 		}
 		answerHangups(c, f, s.Load)

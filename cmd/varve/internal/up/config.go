@@ -163,7 +163,7 @@ func writeConfigs(a arguments, p addresses) error {
 		daemons += fmt.Sprintf("seeds = [%s]\n", quoted(p.Gossip[:]...))
 		chunkservers = append(chunkservers, p.Chunkservers2)
 	}
-	daemons += fmt.Sprintf("\n[master]\ndir = %q\nname = \"master\"\nclients = %q\nchunkservers = %q\nhttp = %q\nsync = %q\n\n[metalogger]\ndir = %q\nname = \"metalogger\"\nsync = %q\n\n[chunkd]\nmasters = [%s]\nbackend = %q\nlimit = %q\nshare = %d\nstate = \"\"\n",
+	daemons += fmt.Sprintf("\n[master]\ndir = %q\nstate = \"\"\nname = \"master\"\nclients = %q\nchunkservers = %q\nhttp = %q\nsync = %q\n\n[metalogger]\ndir = %q\nstate = \"\"\nname = \"metalogger\"\nsync = %q\n\n[chunkd]\nmasters = [%s]\nbackend = %q\nlimit = %q\nshare = %d\nstate = \"\"\n",
 		filepath.Join(a.dir, "master"), p.Clients, p.Chunkservers, p.HTTP, a.sync, filepath.Join(a.dir, "metalogger"), a.sync,
 		quoted(chunkservers...), a.backend, a.limit, a.servers)
 	// The chunkservers share this host or cgroup with each other, the masters and a mount.
