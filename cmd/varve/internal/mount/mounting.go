@@ -27,6 +27,7 @@ import (
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/internal/keyfile"
 )
 
@@ -138,6 +139,7 @@ func (m *mounting) masters(ctx context.Context) (list []string, err error) {
 func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
 	host, _ := os.Hostname()
 	masters, err := m.masters(ctx)
+	state := mountedState(m.Mount.State, datadir.MountPoints("").Unmounted, m.log)
 	return client.Config{
 		Masters: masters, Key: m.Key, KeyFile: m.KeyFile, Path: m.Path, Host: host, Mount: m.Dir,
 		Version: m.version, ReadOnly: m.Options.ReadOnly, NoShort: m.Options.NoShort,
@@ -146,7 +148,7 @@ func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
 		Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
 		WriteBuffer: int64(m.Mount.WriteBuffer), ReadAhead: int64(m.Mount.ReadAhead), CacheBytes: int64(m.Mount.Cache),
 		MaxDirty: time.Duration(m.Mount.MaxDirty), Timeout: time.Duration(m.Mount.Timeout),
-		Intents: intentLog(m.Mount.State, m.Dir, m.Options, m.log), State: m.state, StateDir: stateDir(m.Mount.State),
+		Intents: intentLog(state, m.Dir, m.Options, m.log), State: m.state, StateDir: stateDir(state),
 		EncryptData: m.Mount.EncryptData == "all", Credential: m.Mount.Credential, CredentialText: m.credentialText,
 		PasswordMD5: m.PasswordMD5, Meta: m.Options.Meta,
 	}, err
@@ -259,6 +261,17 @@ func unmount(server mounted, again <-chan os.Signal, log *slog.Logger) {
 	if err := server.Abort(); err != nil {
 		log.Error("unmount", "dir", server.Dir(), "err", err)
 	}
+}
+
+// mountedState is dir, or empty if its file system is not mounted yet. That would later hide the intent log from a
+// successor.
+func mountedState(dir string, unmounted func(string) string, log *slog.Logger) string {
+	if at := unmounted(dir); dir != "" && at != "" {
+		log.Warn("mount.state is not mounted: changes of names will wait for the master, and what an earlier mount has "+
+			"left there stays for the next", "mount point", at)
+		return ""
+	}
+	return dir
 }
 
 // stateDir is dir, or empty if it cannot be written. Then intentLog or the client warns.
