@@ -12,7 +12,8 @@ import (
 // So a copy whose disk fails or is taken out between two writes must not be made anew on another disk: it would have a
 // hole. The write is refused, and the writer goes on under a higher version.
 
-// departedFor is how long the chunks of a disk are known that has lost its place: far longer than a writer waits to sync.
+// departedFor is how long the chunks of a disk are known that has lost its place. A writer that was paused for longer
+// finds its connection closed.
 const departedFor = 10 * time.Minute
 
 // departure is a disk that has lost its place. Its store is closed, and still says which chunks it had.
@@ -48,29 +49,35 @@ func (s *Server) resendTo(d *disk) {
 	l := s.shelf.lookup.Load()
 	lost := func(old *disk) bool { return old.id == d.id && old.unclean.Load() }
 	if slices.ContainsFunc(l.disks, lost) || slices.ContainsFunc(l.departed, func(p departure) bool { return lost(p.disk) }) {
-		for _, c := range s.ln.Conns() {
-			c.Close()
-		}
+		s.closeConns()
+	}
+}
+
+func (s *Server) closeConns() {
+	for _, c := range s.ln.Conns() {
+		c.Close()
 	}
 }
 
 // forgetDeparted lets go of the disks that have left long ago. Whatever points to one keeps its index in memory.
 func (s *Server) forgetDeparted(now time.Time) {
-	if s.shelf.forgetDeparted(now) {
+	if s.shelf.forgetDeparted(now, s.closeConns) {
 		s.shelf.placer.reset()
 		s.lending.forget()
 	}
 }
 
-// forgetDeparted takes those disks out of the lookup, and reports whether there were any.
-func (s *shelf) forgetDeparted(now time.Time) bool {
+// forgetDeparted takes those disks out of the lookup, and reports whether there were any. It calls resend first, so that
+// no writer goes on with a copy that was begun there.
+func (s *shelf) forgetDeparted(now time.Time, resend func()) bool {
 	old := func(p departure) bool { return now.Sub(p.at) > departedFor }
+	if !slices.ContainsFunc(s.lookup.Load().departed, old) {
+		return false
+	}
+	resend()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lookup.Load()
-	if !slices.ContainsFunc(l.departed, old) {
-		return false
-	}
 	s.lookup.Store(&lookup{disks: l.disks, departed: slices.DeleteFunc(slices.Clone(l.departed), old)})
 	return true
 }

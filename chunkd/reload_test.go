@@ -225,8 +225,11 @@ func TestNoCopyWithAHole(t *testing.T) {
 		wantCode(t, err, status.DiskFailed)
 		u.write(wire.Write{Chunk: id, Version: 2, Create: true}, data(8192, 3))
 	}
-	if s.shelf.forgetDeparted(time.Now().Add(2 * departedFor)); len(s.shelf.lookup.Load().departed) > 0 {
+	if s.forgetDeparted(time.Now().Add(2 * departedFor)); len(s.shelf.lookup.Load().departed) > 0 {
 		t.Error("a disk that was taken out stays in memory")
+	}
+	if u.c.Call(bg, &wire.Sync{Chunks: []chunk.ID{2}}, nil, nil) == nil {
+		t.Error("a writer that was paused can go on as if the disk had not left")
 	}
 }
 
