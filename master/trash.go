@@ -28,6 +28,10 @@ func (h trashHost) CountPurged(entries int) { h.l.met.trashGivenUp.Add(entries) 
 
 func (h trashHost) Space() (total, free uint64) { return h.l.chunks.Servers.Space() }
 
+func (h trashHost) SpaceAway() bool {
+	return h.l.chunks.Servers.Missing() || h.l.chunks.Disks.Away() > 0
+}
+
 func (h trashHost) Disks() iter.Seq2[chunk.Server, []wire.Disk] {
 	return func(yield func(chunk.Server, []wire.Disk) bool) {
 		for s := range h.l.chunks.Servers.All() {

@@ -45,6 +45,8 @@ type Host interface {
 	Forget(ino inode.Ino)
 	// Space returns the bytes of all connected chunkservers.
 	Space() (total, free uint64)
+	// SpaceAway reports whether a chunkserver or disk is away, whose free space Space does not count.
+	SpaceAway() bool
 	// Disks yields each connected chunkserver with its disks.
 	Disks() iter.Seq2[chunk.Server, []wire.Disk]
 	// Replicas yields the chunkserver and the disk of each valid replica of a chunk; 0: the disk is not known.

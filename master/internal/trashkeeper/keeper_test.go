@@ -31,6 +31,7 @@ type fixture struct {
 	k *Keeper
 
 	grace     bool
+	away      bool
 	free      uint64
 	disks     map[chunk.Server][]wire.Disk
 	quotaErr  error
@@ -51,6 +52,7 @@ func (f *fixture) InGrace() bool                               { return f.grace 
 func (f *fixture) Held(ino inode.Ino, _ uint64) inode.Rights   { return f.Caps[ino] }
 func (f *fixture) Forget(ino inode.Ino)                        { f.forgotten = append(f.forgotten, ino) }
 func (f *fixture) Space() (total, free uint64)                 { return totalSpace, f.free }
+func (f *fixture) SpaceAway() bool                             { return f.away }
 func (f *fixture) Disks() iter.Seq2[chunk.Server, []wire.Disk] { return maps.All(f.disks) }
 func (f *fixture) Replicas(chunk.ID) iter.Seq2[chunk.Server, uint64] {
 	return maps.All(map[chunk.Server]uint64{1: 7})
@@ -190,6 +192,16 @@ func TestWritesBelowLowWaterDisplaceTrash(t *testing.T) {
 		f.tick(checkInterval)
 		f.wantBytes(want)
 	}
+}
+
+func TestAbsentSpaceDisplacesNoTrash(t *testing.T) {
+	f := newFixture(t, Config{})
+	f.trashFiles("a", "b")
+	f.away = true
+	for _, f.free = range []uint64{totalSpace, totalSpace / lowWater, totalSpace / lowWater / 2} {
+		f.tick(checkInterval)
+	}
+	f.wantBytes(200)
 }
 
 func TestReclaim(t *testing.T) {

@@ -45,11 +45,13 @@ type reclaimer struct {
 }
 
 // CheckSpace finds out how much was written below the low-water mark since its last call, and whose trash exceeds a
-// quota. It returns the bytes that are to be reclaimed for writes.
+// quota. It returns the bytes that are to be reclaimed for writes. While a chunkserver or disk is away the mark says
+// nothing, and only a write that finds no space purges (Reclaim).
 func (k *Keeper) CheckSpace() (wanted uint64) {
 	r := &k.reclaim
 	total, free := r.host.Space()
-	if total == r.total && free < r.free && !r.cfg.NoReclaim { // with another total, a server has come or gone
+	written := total == r.total && free < r.free // with another total, a server has come or gone
+	if written && !r.cfg.NoReclaim && !r.host.SpaceAway() {
 		r.want(min(r.wanted+r.free-free, r.shortfall()))
 	}
 	r.checked, r.total, r.free = r.host.Now(), total, free
