@@ -358,12 +358,15 @@ func (l *Leases) Ended(ended []state.LeaseEnd) {
 }
 
 // ObsoleteNotes answers a chunkserver that asks which notes it may drop, or which copies it may finalize: only those
-// of an open lease count.
+// of an open lease count. A master that is behind cannot tell.
 func (l *Leases) ObsoleteNotes(c Conn, m *wire.OldNotes) (*wire.OldNotesReply, error) {
 	if _, err := l.servers.sender(c); err != nil {
 		return nil, err
 	}
 	reply := &wire.OldNotesReply{}
+	if l.rollback.Behind() {
+		return reply, nil
+	}
 	for _, k := range m.Notes {
 		info, ok := l.host.State().Chunk(k.Chunk)
 		if !ok || k.Version < info.Version || info.Lease == 0 && !info.Reserved && k.Version == info.Version {

@@ -159,3 +159,19 @@ func TestNoEvidenceBeforeTheLeap(t *testing.T) {
 		t.Errorf("%d are connected: %+v", c.Servers.Connected(), c.Rollback.Evidence())
 	}
 }
+
+// A note of a chunk that only the lost history knows has the size of its file.
+func TestMasterThatIsBehindKeepsNotes(t *testing.T) {
+	for ahead, obsolete := range map[uint64]int{0: 1, 5: 0} {
+		c := newCluster(t, 1)
+		c.store()
+		c.restart()
+		s := c.server(1)
+		s.reg.Mark.Index += ahead
+		s.ask()
+		reply, err := c.Leases.ObsoleteNotes(s.conn, &wire.OldNotes{Notes: []wire.Copy{{Chunk: 77, Version: 1}}})
+		if c.must(err); len(reply.Notes) != obsolete {
+			t.Errorf("the chunkserver is %d entries ahead, and may drop %v", ahead, reply.Notes)
+		}
+	}
+}
