@@ -1,0 +1,15 @@
+package main
+
+// absenceMutations discard data because time has passed or a path is absent.
+var absenceMutations = []aimed{
+	{mutation{"absent-voter-dir", "a master begins an empty changelog below its mount point", "cmd/varve/master.go",
+		"cmp.Or(datadir.Check(dir), points.Require(dir))", "datadir.Check(dir)"}, named("./cmd/varve", "TestVoterAwaitsItsDirectory")},
+	{mutation{"absent-notes-dir", "nothing counts as unmounted while the notes are", "internal/datadir/mountpoints.go",
+		"return wanted[at] &&", "return wanted[at] && false &&"}, named("./internal/datadir", "TestFstabCountsWithoutNotes")},
+	{mutation{"absent-disk-forgotten", "a paused writer continues a copy whose disk has left", "chunkd/departed.go",
+		"	resend()\n", ""}, named("./chunkd", "TestNoCopyWithAHole")},
+	{mutation{"absent-space-purges", "writes purge the trash while the free disks are away", "master/internal/trashkeeper/reclaim.go",
+		" && !r.host.SpaceAway()", ""}, named("./master/internal/trashkeeper", "TestAbsentSpaceDisplacesNoTrash")},
+	{mutation{"absent-history-drops-notes", "a master that is behind has notes removed", "master/internal/chunks/leases.go",
+		"	if l.rollback.Behind() {\n		return reply, nil\n	}\n", ""}, named(chunksPackage, "TestMasterThatIsBehindKeepsNotes")},
+}
