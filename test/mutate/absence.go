@@ -2,6 +2,9 @@ package main
 
 // absenceMutations discard data because time has passed or a path is absent.
 var absenceMutations = []aimed{
+	{mutation{"absent-copy-given-up", "the only written copy is given up after two minutes", "master/internal/chunks/recovery.go",
+		"	step := next(f)\n", "	if f.Now > 120e9 {\n		f.Missing, f.Away = false, 0\n	}\n	step := next(f)\n"},
+		scenario("TestOnlyWrittenCopyIsLate")},
 	{mutation{"absent-voter-dir", "a master begins an empty changelog below its mount point", "cmd/varve/master.go",
 		"cmp.Or(datadir.Check(dir), points.Require(dir))", "datadir.Check(dir)"}, named("./cmd/varve", "TestVoterAwaitsItsDirectory")},
 	{mutation{"absent-notes-dir", "nothing counts as unmounted while the notes are", "internal/datadir/mountpoints.go",

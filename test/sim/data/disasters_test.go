@@ -2,6 +2,7 @@ package data
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
@@ -9,6 +10,7 @@ import (
 	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/test/sim/seed"
+	"github.com/varvefs/varve/wire"
 )
 
 // Scenarios on a site: see scenario_test.go.
@@ -255,5 +257,36 @@ func TestReadWaitsForTheAdoptionOfItsFile(t *testing.T) {
 		s.must("second read", s.try(patience, func(m *mount) error {
 			return m.file(r.ino).fetchOnce(r.base, make([]byte, pageSize))
 		}))
+	})
+}
+
+// All machines lose power while one copy has a file's synced writes, and the other is from before the lease. The
+// chunkserver with the writes starts long after the others.
+func TestOnlyWrittenCopyIsLate(t *testing.T) {
+	playDisaster(t, func(s *site) {
+		r := s.restedFile(twoCopies)
+		s.keepOpen(r)
+		hosts := s.members(s.stored(r).copies)
+		leftOut, written := hosts[0], hosts[1]
+		leftOut.cutPower()
+		s.await(func() string {
+			if !strings.Contains(strings.Join(s.status().Problems, " "), leftOut.id.String()) {
+				return "the master has not missed the chunkserver"
+			}
+			return ""
+		})
+		s.must("write", s.write(r, 0, 1))
+		written.cutPower()
+		s.mounts, s.mount.host.power = nil, false
+		s.mount.kill()
+		s.blackout()
+		leftOut.powerOn()
+		s.Sleep(300_000 * seed.Ms)
+		if !slices.ContainsFunc(s.status().Advice, func(p wire.Problem) bool { return p.Kind == "files-wait" }) {
+			s.Failf("status names no file that waits: %q", s.status().Problems)
+		}
+		written.powerOn()
+		s.remount()
+		s.checkFile(r)
 	})
 }
