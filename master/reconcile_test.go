@@ -128,6 +128,9 @@ func TestLookupNamesNoCopiesThatMayDiffer(t *testing.T) {
 	loc = a.leased(ino)
 	holder := on(servers, loc.Replicas[0])
 	holder.wrote(loc, "more")
+	other := on(servers, loc.Replicas[1])
+	other.die() // after a restart its copy does not prove that nothing was synced
+	other.register(m)
 	a.conn.Close()
 	holder.die()
 	eventually(t, "the session is closed", func() bool { return len(m.Status().Mounts) == 1 })
@@ -150,9 +153,12 @@ func TestReconcileWaitsForTheServersOfTheLease(t *testing.T) {
 	a.finish(ino, loc, 4)
 	var l wire.LeaseReply
 	a.must(&wire.Lease{Ino: ino, Count: 1}, &l)
-	// The write has reached only the server that goes away with it.
+	// Only the server that goes away has the write. The other has restarted, and may have lost it.
 	holder := on(servers, l.Chunks[0].Replicas[0])
 	holder.wrote(l.Chunks[0], "more")
+	other := on(servers, l.Chunks[0].Replicas[1])
+	other.die()
+	other.register(m)
 	a.conn.Close()
 	holder.die()
 	eventually(t, "the session is closed", func() bool { return len(m.Status().Mounts) == 1 })
