@@ -22,7 +22,7 @@ var lostLogMutations = []aimed{
 	{mutation{"logwait-silent-witness", "a chunkserver that has just died proves that a copy exists", "master/internal/chunks/logs.go",
 		"needed && len(reconcile.Good(answers)) == len(connected)", "needed"}, named(chunksPackage, "TestSilentServerProvesNothing")},
 	{mutation{"logwait-outsider", "a copy outside the set proves that nothing was written", "master/internal/chunks/logs.go",
-		"!onlyMembers && unproved >= int(c.Goal)", "!onlyMembers && unproved < 0"}, named(chunksPackage, "TestCopyOutsideAnUnknownSet")},
+		"unproved >= int(c.Goal)", "unproved < 0"}, named(chunksPackage, "TestCopyOutsideAnUnknownSet")},
 	{mutation{"logwait-counts-twice", "a waiting disk counts as two copies that are away", "master/internal/chunks/disks.go",
 		"s.ready() && t.table.Unsettled(s.id)", "t.table.Unsettled(s.id)"}, named(chunksPackage, "TestUnwrittenLeaseNeedsNoOperator")},
 	{mutation{"logwait-unverified", "no copy is verified while a disk waits, which waits for that", "master/placement/chunks.go",

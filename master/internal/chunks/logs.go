@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -149,7 +150,8 @@ func (l *Logs) endLeases(writers []chunk.Server, at uint32, none bool, done func
 // set, and no member is known to serve. Parts are not written through a log.
 //
 // If the set is not known, a valid copy from before the lease counts as a member, as it will for reconcile.lostWrites: the
-// others were made stale before the first write. But not if those that have lost writes, or may yet, can be a whole set.
+// others were made stale before the first write. But each discarded log leaves a copy at version 0, and those must not become
+// as many as a whole set. Under this lease or a later one, they would make the chunk count as lost.
 func (l *Logs) leaseTest(writers []chunk.Server) (atRisk func(*state.ChunkInfo) bool) {
 	away, lacking := l.servers.absentees(), l.disks.unsettledAmongReady()
 	return func(c *state.ChunkInfo) bool {
@@ -157,10 +159,18 @@ func (l *Logs) leaseTest(writers []chunk.Server) (atRisk func(*state.ChunkInfo) 
 		if c.Part || c.Reserved || !slices.ContainsFunc(writers, mayBeMember) {
 			return false
 		}
-		current := l.replicas.current(c.ID)
-		onlyMembers := len(l.replicas.plan.LeaseSet(c.ID)) > 0 || c.Fresh || c.Min == c.Version
-		unproved := away.count(c) + lacking + len(l.replicas.holders(c.ID)) - current
-		return current == 0 || !onlyMembers && unproved >= int(c.Goal)
+		if len(l.replicas.plan.LeaseSet(c.ID)) > 0 {
+			return l.replicas.current(c.ID) == 0
+		}
+		members, unproved := 0, away.count(c)+lacking
+		for _, k := range l.replicas.plan.Copies(c.ID) {
+			if isValid(k) || k.Up && k.State == placement.Ahead { // the last leader was raising it
+				members++
+			} else if k.Up {
+				unproved++
+			}
+		}
+		return members == 0 || unproved >= int(c.Goal)
 	}
 }
 

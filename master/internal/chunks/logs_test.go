@@ -222,3 +222,27 @@ func TestSecondLostLogUnderAnUnwrittenLease(t *testing.T) {
 	c.server(c.other(loc)).awaitLog()
 	c.wantRisks(loc.Chunk)
 }
+
+// TestLogsLeaveFewerEmptyCopiesThanTheGoal: the lease ends first, though a member has all its writes.
+func TestLogsLeaveFewerEmptyCopiesThanTheGoal(t *testing.T) {
+	c := newCluster(t, 3)
+	_, loc := c.create()
+	c.write(loc)
+	member, _ := c.members(loc)
+	c.leadAnew()
+	member.awaitLog()
+	c.server(c.other(loc)).awaitLog()
+	c.wantRisks(loc.Chunk)
+}
+
+// TestRaisedCopyIsAMember: the writer would wait for the disk to learn its set, and the disk for the writer.
+func TestRaisedCopyIsAMember(t *testing.T) {
+	c := newCluster(t, 2)
+	_, loc := c.create()
+	c.write(loc)
+	c.server(2).copies[loc.Chunk].version++
+	c.server(1).die()
+	c.leadAnew()
+	c.server(1).awaitLog()
+	c.wantRisks()
+}

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"io"
 	"slices"
 
@@ -62,6 +63,22 @@ func (u *unwrittenLeases) follow(w *world, op state.Op) {
 			w.Failf("nobody can know that chunk %v was never written", k.ID)
 		}
 	}
+}
+
+// holdsUp is told of a disk that waits in peace for a log that is dead. It ends the run if that lasts, and a lease is the reason
+// under which nothing was written: only the operator can decide then, and these worlds have none.
+func (u *unwrittenLeases) holdsUp(h *serverHost) {
+	w, wait := h.w, h.ssd.wait
+	if wait.calm = cmp.Or(wait.calm, w.Now); w.Now-wait.calm < 5*sessionLease {
+		return
+	}
+	w.truth.st.Leases(func(k state.ChunkInfo) bool {
+		if u.mayBeAlone[k.ID] && len(w.holders(&k)) == 0 && k.Fresh && !u.written[k.ID] {
+			w.stats.SSDs.Undecidable++
+			w.Failf("nobody can know that chunk %v was never written", k.ID)
+		}
+		return true
+	})
 }
 
 // suspect is told of the chunks for which a chunkserver makes empty copies.

@@ -15,6 +15,8 @@ type logWait struct {
 	whole *sim.Disk  // the same with its log; nil: the SSD is dead
 	comes seed.Nanos // when the SSD is there
 
+	calm seed.Nanos // since when it has waited in peace; 0: it has not
+
 	forced    bool // the operator has ordered to discard the log
 	discarded bool // the order has arrived
 }
@@ -80,6 +82,9 @@ func (s *server) awaitLog() {
 		return
 	}
 	for !wait.discarded && !wait.there(w) {
+		if w.unwritten != nil && w.Calm {
+			w.unwritten.holdsUp(h)
+		}
 		w.Sleep(w.Between(10*seed.Ms, 60*seed.Ms))
 	}
 	switch h.ssd.wait, h.ssd.lost = nil, wait.discarded; {
