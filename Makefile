@@ -245,7 +245,8 @@ test-vm: build
 # or ON="DIR...", a directory or several mounts of one file system. CLASS='ec(4,2)' has the files coded, and
 # folded as soon as they rest. FAULTS=leader,snapshot,worker chooses what strikes.
 # FILLED=85 fills the disks to so many percent, and loses one every few minutes. ROWS and SKIP are regular expressions
-# that select rows of test/calls, such as ROWS='^append/aio'. ARGS=-ssd has hard disks with SSDs, and loses those.
+# that select rows of test/calls, such as ROWS='^append/aio'. ARGS=-ssd has hard disks with SSDs, and loses those;
+# it also cuts the power of all servers at once, which FAULTS=power does alone. With -devices the SSDs are whole devices.
 # ARGS=-help lists further options.
 TORMENT ?= 2h
 ON      ?=

@@ -25,7 +25,13 @@ type arena struct {
 	beside   *mount // of the ballast
 	nextLoss time.Time
 
-	ssds []*ssdMount // with the fault "ssd"
+	// With the faults "ssd" and "power".
+	ssds         []*ssdMount
+	devices      bool // the SSDs are whole devices
+	deviceSize   int64
+	mishaps      []string
+	powerCuts    int   // after which a mishap has come
+	syncedWrites int64 // that were checked after those
 
 	mounts []*mount
 	only   []model.Op
@@ -35,6 +41,7 @@ type arena struct {
 
 	disabler disabler
 	daemons  map[string]int // how many its own cluster has of each role
+	voters   int            // masters and metaloggers
 
 	names sync.RWMutex // held for reading by steps that the death of a mount must not cut off; taken before gate
 	gate  sync.RWMutex // held for reading by each step, for writing by who takes a mount away
@@ -165,12 +172,14 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 			err = a.snapshot(c, on)
 		case "ssd":
 			err = a.loseSSD(ctx, c, rnd)
+		case "power":
+			err = a.cutPower(c, rnd)
 		case "leader":
 			err = a.killLeader(c)
 		case "master", "chunkd":
 			err = a.killDaemon(c, fault, rnd)
 		default:
-			err = fmt.Errorf("-faults has %q, which is not one of none,leader,ssd,%s", fault, allFaults)
+			err = fmt.Errorf("-faults has %q, which is not one of none,leader,ssd,power,%s", fault, allFaults)
 		}
 		if err == nil {
 			err = a.loseDisk(ctx, c, rnd)

@@ -40,7 +40,10 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 	case class != "":
 		a.daemons["chunkd"], c.Env = 7, []string{"VARVE_MASTER_STRIPE_DELAY=10ms"}
 	}
-	if slices.Contains(list(o.faults), "ssd") {
+	if a.voters = 1; ha {
+		a.voters = 3
+	}
+	if slices.Contains(list(o.faults), "ssd") || slices.Contains(list(o.faults), "power") {
 		if err := a.mountSSDs(c); err != nil {
 			return err
 		}
@@ -76,21 +79,26 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 
 var acquiredChunks = regexp.MustCompile(`varve_master_op_seconds_count\{op="acquire_chunk"\} (\d+)`)
 
-// countShared adds the chunks that mounts have acquired from the running master, if that answers.
-func (a *arena) countShared(c *testbed.Cluster) {
+// getFromMaster returns a page of the first master, or nothing if that does not answer.
+func getFromMaster(c *testbed.Cluster, path string) []byte {
 	var ports struct {
 		HTTP string `json:"http"`
 	}
 	if text, err := os.ReadFile(filepath.Join(c.Dir, "ports.json")); err != nil || json.Unmarshal(text, &ports) != nil {
-		return
+		return nil
 	}
-	answer, err := (&http.Client{Timeout: moment}).Get("http://" + ports.HTTP + "/metrics")
+	answer, err := (&http.Client{Timeout: moment}).Get("http://" + ports.HTTP + path)
 	if err != nil {
-		return
+		return nil
 	}
 	defer answer.Body.Close()
 	text, _ := io.ReadAll(answer.Body) // what has come will do
-	if m := acquiredChunks.FindSubmatch(text); m != nil {
+	return text
+}
+
+// countShared adds the chunks that mounts have acquired from the running master, if that answers.
+func (a *arena) countShared(c *testbed.Cluster) {
+	if m := acquiredChunks.FindSubmatch(getFromMaster(c, "/metrics")); m != nil {
 		n, _ := strconv.ParseInt(string(m[1]), 10, 64)
 		a.sharedChunks.Add(n)
 	}
@@ -110,10 +118,7 @@ func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 		}
 	}
 	dir := filepath.Dir(c.Dir)
-	err = errors.Join(err, c.Down())
-	for _, m := range a.ssds {
-		err = errors.Join(err, m.unmount())
-	}
+	err = errors.Join(err, c.Down(), a.eachSSD((*ssdMount).unmount))
 	if err == nil {
 		var compared int
 		compared, err = c.CompareCopies()

@@ -10,6 +10,7 @@
 //	go run ./test/torment -files 0 -rows '^append/aio'    # only shared files, and only some calls
 //	go run ./test/torment -full 85                        # on disks that are 85 % full, and are lost one at a time
 //	go run ./test/torment -ssd                            # on hard disks with SSDs, which fail, hang, and are lost in crashes
+//	go run ./test/torment -faults power [-devices]        # of that, only the power cuts of all servers; see power.go
 //
 // A failure names the seed of its file; -seed SEED -files 1 begins with the same steps again, as far
 // as time and the kills do not matter. "make test" runs it briefly, "make torment" for hours.
@@ -54,11 +55,11 @@ type options struct {
 	log     string
 	dirs    []string // of somebody else's mounts
 
-	rows, skip, shared, mountOptions, disable string
+	rows, skip, shared, mountOptions, disable, mishaps string
 
-	ssd, site      bool
-	every, slowest time.Duration
-	packaging      string
+	ssd, devices, site bool
+	every, slowest     time.Duration
+	packaging          string
 }
 
 func main() {
@@ -76,7 +77,10 @@ func main() {
 		optim.All.String()+"; empty: each process draws them")
 	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
 	flag.IntVar(&o.full, "full", 0, "fill the disks to this percentage, and lose one every few minutes; needs 9 GB")
-	flag.BoolVar(&o.ssd, "ssd", false, "add the fault ssd: the disks count as hard disks with SSDs, which are lost with and without a crash")
+	flag.BoolVar(&o.ssd, "ssd", false, "add the faults ssd and power: the disks count as hard disks with SSDs, which are lost "+
+		"with and without a crash; and all servers lose their power at once")
+	flag.BoolVar(&o.devices, "devices", false, "the SSDs are whole devices, and not directories")
+	flag.StringVar(&o.mishaps, "mishaps", allMishaps, "what all chunkservers meet after the fault power, in turn")
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
 	flag.StringVar(&o.state, "state", "", "new directory for the cluster; empty: a temporary one")
 	flag.StringVar(&o.log, "log", "", "append reports to this file, too")
@@ -109,7 +113,8 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		defer f.Close()
 		out = io.MultiWriter(out, f)
 	}
-	a := &arena{log: out, files: map[*file]bool{}, long: o.class != ""}
+	a := &arena{log: out, files: map[*file]bool{}, long: o.class != "", devices: o.devices}
+	a.mishaps = list(cmp.Or(o.mishaps, allMishaps))
 	for _, name := range list(o.only) {
 		a.only = append(a.only, model.Op(name))
 	}
@@ -150,6 +155,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	}
 	fmt.Fprintln(out, a.rows.Counts())
 	fmt.Fprintln(out, a.summary())
+	if a.powerCuts > 0 {
+		fmt.Fprintf(out, "%d mishaps have come between two power cuts; %d synced writes were checked\n", a.powerCuts, a.syncedWrites)
+	}
 	if c != nil {
 		a.countShared(c)
 		fmt.Fprintf(out, "mounts that shared a file have acquired %d chunks\n", a.sharedChunks.Load())

@@ -21,32 +21,61 @@ import (
 // or the server is killed and finds it empty, outdated, or another server's.
 
 const (
-	ssdFaults = ",ssd,ssd,ssd"
+	ssdFaults = ",ssd,ssd,ssd,power,power"
 
 	// comparison is how long the copies of a chunkserver that has restarted take to be compared with the others. Only that
 	// finds an SSD that is outdated by a moment, so no other copy may be in doubt meanwhile.
 	comparison = 8 * time.Second
 )
 
-// mountSSDs gives SSDs to the chunkservers that Up is going to start.
+// mountSSDs gives SSDs to the chunkservers that Up is going to start. Whole devices are files in one mount.
 func (a *arena) mountSSDs(c *testbed.Cluster) error {
 	c.UseSSDs()
+	c.Env = append(c.Env, "VARVE_CHUNKD_STATE="+filepath.Join(c.Dir, "mount-points")) // as on a host; 'varve up' has none
+	// The files lie where no chunkserver looks for a log that it misses.
+	backing := func(name string) string { return filepath.Join(c.Dir, "media", name, "files") }
+	if a.devices {
+		a.ssds, a.deviceSize = []*ssdMount{{dir: c.SSD(""), backing: backing("all")}}, 192<<20
+		return errors.Join(a.ssds[0].mount(), a.makeDevices())
+	}
 	for i := range a.daemons["chunkd"] {
 		name := fmt.Sprint("chunkd", i+1)
-		m, err := mountSSD(c.SSD(name), c.SSD(name+".files"))
-		if err != nil {
-			return fmt.Errorf("mount the SSD of %s: %w", name, err)
+		a.ssds = append(a.ssds, &ssdMount{dir: c.SSD(name), backing: backing(name)})
+	}
+	return a.eachSSD((*ssdMount).mount)
+}
+
+// makeDevices makes the files that stand for whole devices, or gives them a new size.
+func (a *arena) makeDevices() error {
+	for i := range a.daemons["chunkd"] {
+		f, err := os.OpenFile(filepath.Join(a.ssds[0].backing, fmt.Sprint("chunkd", i+1)), os.O_WRONLY|os.O_CREATE, 0o600)
+		if err == nil {
+			err = errors.Join(f.Truncate(a.deviceSize), f.Close())
 		}
-		a.ssds = append(a.ssds, m)
+		if err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+func (a *arena) eachSSD(do func(*ssdMount) error) (err error) {
+	for _, m := range a.ssds {
+		if failure := do(m); failure != nil {
+			err = errors.Join(err, fmt.Errorf("SSD %s: %w", m.dir, failure))
+		}
+	}
+	return err
 }
 
 // loseSSD strikes one SSD while the files' steps go on.
 func (a *arena) loseSSD(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand) (err error) {
 	i, fate, length := rnd.IntN(len(a.ssds)), rnd.IntN(6), time.Duration(rnd.IntN(4000))*time.Millisecond
 	m, other := a.ssds[i], a.ssds[(i+1)%len(a.ssds)]
-	what, happened := "", true
+	what, happened, whose := "", true, filepath.Base(m.dir)
+	if a.devices { // they fail and hang together, and have no files to replace
+		fate, whose = fate%2, "each server"
+	}
 	switch fate {
 	case 0:
 		what = "has failed"
@@ -70,18 +99,21 @@ func (a *arena) loseSSD(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand)
 		})
 	}
 	if happened && err == nil {
-		fmt.Fprintf(a.log, "%s: the SSD of %s %s\n", time.Now().Format(time.DateTime), filepath.Base(m.dir), what)
+		fmt.Fprintf(a.log, "%s: the SSD of %s %s\n", time.Now().Format(time.DateTime), whose, what)
 	}
 	return err
 }
 
-// logFile is the file with the log of the server's only disk; "": there is none.
-func (m *ssdMount) logFile() string {
+// logFile is the file with the log of the server's only disk; "": there is none. Those of earlier disks are older.
+func (m *ssdMount) logFile() (newest string) {
 	names, _ := filepath.Glob(filepath.Join(m.backing, wal.FilePrefix+"*"))
-	if len(names) == 0 {
-		return ""
+	var at time.Time
+	for _, name := range names {
+		if info, err := os.Stat(name); err == nil && info.ModTime().After(at) {
+			newest, at = name, info.ModTime()
+		}
 	}
-	return names[0]
+	return newest
 }
 
 // log returns the bytes of that file, or nil.

@@ -13,37 +13,47 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ssdMount is the SSD of one chunkserver: a FUSE mount of a directory, whose reads, writes and syncs can fail or hang.
+// ssdMount is the SSD of one chunkserver: a FUSE mount of a directory, whose reads, writes and syncs can fail, hang or be slow.
 type ssdMount struct {
 	fuse.RawFileSystem
 	dir, backing string
+	served       sync.WaitGroup
 
 	failing atomic.Bool
 	hanging sync.RWMutex // held for writing while it hangs
+	delay   atomic.Int64 // of each operation, in nanoseconds
+	size    atomic.Int64 // bytes of the file system; 0: those of the backing one
 }
 
-func mountSSD(dir, backing string) (*ssdMount, error) {
-	if err := errors.Join(os.MkdirAll(dir, 0o700), os.MkdirAll(backing, 0o700)); err != nil {
-		return nil, err
+// mount mounts it, also again.
+func (m *ssdMount) mount() error {
+	if err := errors.Join(os.MkdirAll(m.dir, 0o700), os.MkdirAll(m.backing, 0o700)); err != nil {
+		return err
 	}
-	root, err := fs.NewLoopbackRoot(backing)
+	root, err := fs.NewLoopbackRoot(m.backing)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	o := &fs.Options{MountOptions: fuse.MountOptions{
 		Name: "torment-ssd", DirectMount: true, MaxWrite: 1 << 20, DisableXAttrs: true, DisableSplice: true,
 		DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 	}}
-	m := &ssdMount{RawFileSystem: fs.NewNodeFS(root, o), dir: dir, backing: backing}
-	server, err := fuse.NewServer(m, dir, &o.MountOptions)
+	m.RawFileSystem = fs.NewNodeFS(root, o)
+	server, err := fuse.NewServer(m, m.dir, &o.MountOptions)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	go server.Serve()
-	return m, server.WaitMount()
+	m.served.Go(server.Serve)
+	return server.WaitMount()
 }
 
-func (m *ssdMount) unmount() error { return unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH) }
+func (m *ssdMount) unmount() error {
+	err := unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH)
+	if err == nil {
+		m.served.Wait()
+	}
+	return err
+}
 
 func (m *ssdMount) fail(length time.Duration) {
 	m.failing.Store(true)
@@ -57,8 +67,9 @@ func (m *ssdMount) hang(length time.Duration) {
 	time.Sleep(length)
 }
 
-// works waits while the SSD hangs, and reports whether it does not fail.
+// works waits while the SSD hangs or is slow, and reports whether it does not fail.
 func (m *ssdMount) works() bool {
+	time.Sleep(time.Duration(m.delay.Load()))
 	m.hanging.RLock()
 	defer m.hanging.RUnlock()
 	return !m.failing.Load()
@@ -95,5 +106,29 @@ func (m *ssdMount) Fsync(<-chan struct{}, *fuse.FsyncIn) fuse.Status {
 	if !m.works() {
 		return fuse.EIO
 	}
+	return fuse.OK
+}
+
+func (m *ssdMount) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
+	if !m.works() {
+		return fuse.EIO
+	}
+	return m.RawFileSystem.Fallocate(cancel, in)
+}
+
+func (m *ssdMount) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
+	status, size := m.RawFileSystem.StatFs(cancel, in, out), m.size.Load()
+	if !status.Ok() || size == 0 {
+		return status
+	}
+	free := size
+	files, _ := os.ReadDir(m.backing) // else all is free
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			free -= min(info.Size(), free)
+		}
+	}
+	out.Blocks, out.Bfree = uint64(size)/uint64(out.Frsize), uint64(free)/uint64(out.Frsize)
+	out.Bavail = out.Bfree
 	return fuse.OK
 }
