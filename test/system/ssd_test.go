@@ -53,9 +53,10 @@ func TestSSDLostInACrash(t *testing.T) {
 	}
 	name := filepath.Base(victim.Disks[0].Path)
 	c.stop(name)
-	c.must(os.Rename(c.SSD(name), c.SSD("lost")))
-	c.must(os.Mkdir(c.SSD(name), 0o700))
+	c.takeSSD(name)
 	c.kill(name)
+	c.awaitWaiting(1)
+	c.varve("disk", "discard-log", "--all", "--force")
 	for _, f := range files {
 		c.must(f.Close())
 	}
@@ -93,12 +94,15 @@ func TestRepairAfterLostWrites(t *testing.T) {
 	_, err = f.Write(page)
 	c.must(errors.Join(err, f.Sync()))
 	name := filepath.Base(c.status().Servers[0].Disks[0].Path)
+	// No program can be started while the write waits for the disk: its process would close f.
+	const discard = `until "$0" disk discard-log --all --force --config "$1" | grep 'are discarded'; do sleep 0.1; done`
+	operator := c.background("operator", "sh", "-c", discard, c.Program, c.Config())
 	c.stop(name)
 	_, err = f.Write(page)
 	c.must(err)
-	c.must(os.Rename(c.SSD(name), c.SSD("lost")))
-	c.must(os.Mkdir(c.SSD(name), 0o700))
+	c.takeSSD(name)
 	c.kill(name)
+	c.must(operator.Result())
 	c.must(c.AwaitStatus(nil, time.Minute, "the file is named", func(s *wire.Status) bool {
 		out, _ := c.try("missing")
 		return s.Safe == wire.LevelLost && strings.Contains(out, "/log")
@@ -199,18 +203,18 @@ func (c *cluster) cutPower(prefix string) *powerCut {
 }
 
 // takeSSD moves the files of a chunkserver's SSD to a directory in which no server looks, and returns that.
-func (p *powerCut) takeSSD(server string) string {
-	p.t.Helper()
-	away := filepath.Join(p.t.TempDir(), "away")
-	p.must(errors.Join(os.Rename(p.SSD(server), away), os.Mkdir(p.SSD(server), 0o700)))
+func (c *cluster) takeSSD(server string) string {
+	c.t.Helper()
+	away := filepath.Join(c.t.TempDir(), "away")
+	c.must(errors.Join(os.Rename(c.SSD(server), away), os.Mkdir(c.SSD(server), 0o700)))
 	return away
 }
 
 // awaitWaiting waits until so many disks wait for their logs.
-func (p *powerCut) awaitWaiting(disks int) {
-	p.t.Helper()
-	p.until(time.Minute, fmt.Sprint(disks, " disks wait for their logs"), func() bool {
-		out, _ := p.try("status", "--json")
+func (c *cluster) awaitWaiting(disks int) {
+	c.t.Helper()
+	c.until(time.Minute, fmt.Sprint(disks, " disks wait for their logs"), func() bool {
+		out, _ := c.try("status", "--json")
 		return strings.Count(out, `"awaits_log": true`) == disks
 	})
 }
