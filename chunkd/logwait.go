@@ -21,6 +21,10 @@ import (
 // place, which has recovered in memory without the log: it shows the master which chunks are whole, and keeps the epoch.
 
 const (
+	// lateBeats is for how many heartbeats a disk waits without a view. An SSD that is only a little late then costs neither
+	// a second recovery nor the copies that were being written.
+	lateBeats = 5
+
 	viewCache   = 1 << 20          // bytes of the index cache of a view, which reads no chunk
 	logPatience = 15 * time.Second // after which an SSD that does not answer is reported to the master
 )
@@ -30,9 +34,10 @@ type findLog = func(w wal.Wanted, use func(payloads [][]byte) error) error
 
 // logWait is the wait of one disk.
 type logWait struct {
-	log wire.AwaitedLog
-	end context.CancelCauseFunc
-	why atomic.Pointer[error] // the last look has failed
+	log   wire.AwaitedLog
+	since time.Time
+	end   context.CancelCauseFunc
+	why   atomic.Pointer[error] // the last look has failed
 }
 
 // describe says what the disk waits for.
@@ -45,7 +50,7 @@ func (s *Server) logFinder(place, d *disk) findLog {
 	return func(w wal.Wanted, use func([][]byte) error) error {
 		ctx, end := context.WithCancelCause(s.ctx)
 		defer end(nil)
-		wait := &logWait{log: wire.AwaitedLog{ID: w.ID, Writer: d.label.Server}, end: end}
+		wait := &logWait{log: wire.AwaitedLog{ID: w.ID, Writer: d.label.Server}, since: time.Now(), end: end}
 		finder := s.cfg.finder()
 		path, err := finder.Find(ctx, w, use, func(why error) {
 			if err := s.keepWaiting(place, d, wait, why); err != nil {
@@ -81,6 +86,9 @@ func (s *Server) keepWaiting(place, d *disk, wait *logWait, why error) error {
 			"dir", d.path, "err", why)
 	}
 	view := place.held.Load()
+	if view == nil && time.Since(wait.since) < lateBeats*s.probeEvery() {
+		return nil
+	}
 	if view == nil {
 		view = &disk{path: d.path, log: d.log, owner: unowned{}, dir: d.dir, readOnly: true, awaits: wait}
 		if err := view.openView(d); err != nil {
