@@ -3,6 +3,7 @@ package chunks
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 //
 //   - It has an open lease whose set may include a waiting disk, and no member with a valid copy serves. Logs has that
 //     lease ended, by its writer or by Recovery, to which the disk is away like any other.
-//   - Or no disk that serves has a valid copy, and no waiting disk has a whole one.
+//   - Or no disk that serves has a valid copy with all blocks, and no waiting disk has a whole one.
 //
 // When no chunk is at risk, all waiting disks are ordered to discard their logs. Else only the operator can do that. The
 // leases are looked at first, so that a chunk whose lease ends meanwhile is not missed.
@@ -37,7 +38,7 @@ type Logs struct {
 
 const (
 	// riskBatch is how many chunks one page of Risks has at most.
-	riskBatch = 256
+	riskBatch = 4096
 	// unleasedFrom is the position in Risks at which the chunks without a lease begin.
 	unleasedFrom = 1 << 40
 	// checkRest is by how many times the pause after a check is longer than the check.
@@ -98,7 +99,7 @@ func (l *Logs) tick() {
 		return
 	}
 	l.pollAll(len(logs) > 0, func(answered bool) {
-		l.endLeases(writersOf(logs), 0, true, func(none bool) {
+		l.endLeases(logs, 0, true, func(none bool) {
 			if answered && none {
 				l.confirm(logs, 0, end)
 			} else {
@@ -122,74 +123,88 @@ func (l *Logs) pollAll(needed bool, done func(answered bool)) {
 	})
 }
 
-// endLeases revokes the leases that are at risk, from a position on, and those whose logs were discarded. done learns
-// whether none was at risk.
-func (l *Logs) endLeases(writers []chunk.Server, at uint32, none bool, done func(none bool)) {
+// endLeases revokes the leases that are at risk, from a position on. done learns whether there was none.
+func (l *Logs) endLeases(logs []awaited, at uint32, none bool, done func(none bool)) {
+	l.leasesAtRisk(logs, at, func(risks []state.ChunkInfo, next uint32) {
+		for i := range risks {
+			l.host.RevokeWrite(risks[i].Ino)
+		}
+		if none = none && len(risks) == 0; next == 0 {
+			done(none)
+			return
+		}
+		l.host.Post(func() { l.endLeases(logs, next, none, done) })
+	})
+}
+
+// leasesAtRisk finds those in one part of the table of leases. It also finds the leases all of whose copies have lost writes
+// already: their writers may be dead, and the files must be named and repaired without a program's asking for them.
+func (l *Logs) leasesAtRisk(logs []awaited, at uint32, done func(risks []state.ChunkInfo, next uint32)) {
 	if l.ended {
 		return
 	}
-	var leases []state.ChunkInfo
-	at = l.host.State().LeasesFrom(at, ScanStep, func(c state.ChunkInfo) { leases = append(leases, c) })
-	atRisk := l.leaseTest(writers)
-	for i := range leases {
-		if c := &leases[i]; atRisk(c) {
-			none = false
-			l.host.RevokeWrite(c.Ino)
-		} else if l.replicas.onlyInvalid(c.ID) {
-			l.endIfEmptied(c)
+	var leases, risks []state.ChunkInfo
+	next := l.host.State().LeasesFrom(at, ScanStep, func(c state.ChunkInfo) { leases = append(leases, c) })
+	all := l.host.Waits().Group(func() { done(risks, next) })
+	defer all.Add()()
+	spareOf := l.spareCopies(writersOf(logs))
+	for _, c := range leases {
+		if c.Part || c.Reserved {
+			continue
+		}
+		spare, holders := spareOf(&c), l.replicas.holders(c.ID)
+		if l.replicas.onlyInvalid(c.ID) {
+			spare = min(spare, len(holders)-1)
+		}
+		if spare < 0 {
+			risks = append(risks, c)
+		} else if spare < len(holders)-len(l.replicas.Valid(c.ID)) { // placement does not know which stale ones are emptied
+			answered := all.Add()
+			broadcast(l.orders, holders, noteLimit, &wire.PeekNote{Epoch: l.host.Epoch(), Chunk: c.ID}, func(list notes) {
+				kept := func(k reconcile.Answer[wire.NoteReply]) bool { return k.Err == nil && !emptied(k) }
+				if len(slices.DeleteFunc(list, kept)) > spare {
+					risks = append(risks, c)
+				}
+				answered()
+			})
 		}
 	}
-	if at == 0 {
-		done(none)
-		return
-	}
-	l.host.Post(func() { l.endLeases(writers, at, none, done) })
 }
 
-// leaseTest returns what tells, in this turn of the loop, whether a lease is at risk: one of some chunkservers may be in its
-// set, and no member is known to serve. Parts are not written through a log.
+// spareCopies returns what tells, in this turn of the loop, how many copies of a leased chunk may be at version 0 when the
+// logs of some chunkservers are to be discarded. It is negative if one of those may be in the set, and no member is known
+// to serve.
 //
 // If the set is not known, a valid copy from before the lease counts as a member, as it will for reconcile.lostWrites: the
 // others were made stale before the first write. But each discarded log leaves a copy at version 0, and those must not become
 // as many as a whole set. Under this lease or a later one, they would make the chunk count as lost.
-func (l *Logs) leaseTest(writers []chunk.Server) (atRisk func(*state.ChunkInfo) bool) {
-	away, lacking := l.servers.absentees(), l.disks.unsettledAmongReady()
-	return func(c *state.ChunkInfo) bool {
-		mayBeMember := func(id chunk.Server) bool { return l.audits.mayBeMember(id, c.ID) }
-		if c.Part || c.Reserved || !slices.ContainsFunc(writers, mayBeMember) {
-			return false
-		}
-		if len(l.replicas.plan.LeaseSet(c.ID)) > 0 {
-			return l.replicas.current(c.ID) == 0
-		}
-		members, unproved := 0, away.count(c)+lacking
-		for _, k := range l.replicas.plan.Copies(c.ID) {
-			if isValid(k) || k.Up && k.State == placement.Ahead { // the last leader was raising it
-				members++
-			} else if k.Up {
-				unproved++
-			}
-		}
-		return members == 0 || unproved >= int(c.Goal)
+func (l *Logs) spareCopies(writers []chunk.Server) func(*state.ChunkInfo) int {
+	plan, away, lacking := l.replicas.plan, l.servers.absentees(), l.disks.unsettledAmongReady()
+	const none, all = -1, math.MaxInt
+	member := func(k placement.CopyInfo) bool {
+		return isValid(k) || k.Up && k.State == placement.Ahead // the last leader was raising it
 	}
-}
-
-// endIfEmptied revokes a lease all of whose copies have lost writes. Its writer may be dead, and the file must be named and
-// repaired without a program's asking for it.
-func (l *Logs) endIfEmptied(c *state.ChunkInfo) {
-	m := &wire.PeekNote{Epoch: l.host.Epoch(), Chunk: c.ID}
-	broadcast(l.orders, l.replicas.holders(c.ID), noteLimit, m, func(answers notes) {
-		if !slices.ContainsFunc(answers, func(k reconcile.Answer[wire.NoteReply]) bool { return !emptied(k) }) {
-			l.host.RevokeWrite(c.Ino)
+	return func(c *state.ChunkInfo) int {
+		known := len(plan.LeaseSet(c.ID)) > 0 // it does not list a member whose disk has dropped out
+		switch {
+		case len(writers) == 0:
+			return all
+		case plan.Healing().Incomplete(c.ID), known && l.replicas.current(c.ID) == 0:
+			return none
+		case known, !slices.ContainsFunc(writers, func(id chunk.Server) bool { return l.audits.mayBeMember(id, c.ID) }):
+			return all
+		case !slices.ContainsFunc(plan.Copies(c.ID), member):
+			return none
 		}
-	})
+		return int(c.Goal) - 1 - away.count(c) - lacking
+	}
 }
 
 // confirm has the logs discarded unless a chunk without a lease is at risk, from a position on.
 func (l *Logs) confirm(logs []awaited, at uint64, done func()) {
-	l.unleasedAtRisk(logs, at, func(risks []chunk.ID, next uint64, err error) {
+	l.unleasedAtRisk(logs, at, func(risks []chunk.ID, next uint64) {
 		switch {
-		case err != nil || len(risks) > 0:
+		case len(risks) > 0:
 			done()
 		case next != 0:
 			l.host.Post(func() { l.confirm(logs, next, done) })
@@ -202,37 +217,42 @@ func (l *Logs) confirm(logs []awaited, at uint64, done func()) {
 	})
 }
 
-// unleasedAtRisk finds such chunks in one part of placement's table.
-func (l *Logs) unleasedAtRisk(logs []awaited, at uint64, done func(risks []chunk.ID, next uint64, err error)) {
+// unleasedAtRisk finds such chunks in one part of placement's table. A chunkserver that does not answer has no whole copy.
+func (l *Logs) unleasedAtRisk(logs []awaited, at uint64, done func(risks []chunk.ID, next uint64)) {
 	plan, m := l.replicas.plan, &wire.FindWhole{Epoch: l.host.Epoch()}
 	if l.ended {
 		return
 	}
 	if plan.Stats().Missing == 0 && !plan.Background().Overcounted() {
-		done(nil, 0, nil)
+		done(nil, 0)
 		return
 	}
 	next := plan.MissingFrom(at, missingStep, func(id chunk.ID) bool {
-		if c, ok := l.host.State().Chunk(id); ok && c.Lease == 0 && len(l.replicas.Valid(id)) == 0 {
+		if c, ok := l.host.State().Chunk(id); ok && c.Lease == 0 {
 			m.Copies = append(m.Copies, wire.Copy{Chunk: id, Version: c.Min})
 		}
 		return len(m.Copies) < riskBatch
 	})
 	if len(m.Copies) == 0 {
-		done(nil, next, nil)
+		done(nil, next)
 		return
 	}
-	broadcast(l.orders, waitingServers(logs), l.cfg.OrderLimit, m, func(answers []reconcile.Answer[wire.WholeReply]) {
-		var risks []chunk.ID
-		var err error
-		for _, k := range m.Copies {
-			risks = append(risks, k.Chunk)
-		}
+	broadcast(l.orders, waitingServers(logs), pollLimit, m, func(answers []reconcile.Answer[wire.WholeReply]) {
+		whole := map[chunk.ID]bool{}
 		for _, a := range answers {
-			err = cmp.Or(err, a.Err)
-			risks = slices.DeleteFunc(risks, func(id chunk.ID) bool { return a.Err == nil && slices.Contains(a.Reply.Chunks, id) })
+			if a.Err == nil {
+				for _, id := range a.Reply.Chunks {
+					whole[id] = true
+				}
+			}
 		}
-		done(risks, next, err)
+		var risks []chunk.ID
+		for _, k := range m.Copies {
+			if !whole[k.Chunk] {
+				risks = append(risks, k.Chunk)
+			}
+		}
+		done(risks, next)
 	})
 }
 
@@ -261,21 +281,20 @@ func (l *Logs) Risks(at uint64, done func(risks []chunk.ID, next uint64, err err
 	case l.replicas.counting || !l.replicas.warm:
 		done(nil, 0, status.Errorf(status.Again, "the master is still loading its chunks"))
 	case at >= unleasedFrom:
-		l.unleasedAtRisk(logs, at-unleasedFrom, func(risks []chunk.ID, next uint64, err error) {
+		l.unleasedAtRisk(logs, at-unleasedFrom, func(risks []chunk.ID, next uint64) {
 			if next != 0 {
 				next += unleasedFrom
 			}
-			done(risks, next, err)
+			done(risks, next, nil)
 		})
 	default:
-		var risks []chunk.ID
-		atRisk := l.leaseTest(writersOf(logs))
-		next := l.host.State().LeasesFrom(uint32(at), ScanStep, func(c state.ChunkInfo) {
-			if atRisk(&c) {
-				risks = append(risks, c.ID)
+		l.leasesAtRisk(logs, uint32(at), func(leases []state.ChunkInfo, next uint32) {
+			var risks []chunk.ID
+			for i := range leases {
+				risks = append(risks, leases[i].ID)
 			}
+			done(risks, cmp.Or(uint64(next), unleasedFrom), nil)
 		})
-		done(risks, cmp.Or(uint64(next), unleasedFrom), nil)
 	}
 }
 

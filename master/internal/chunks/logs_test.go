@@ -210,17 +210,23 @@ func TestUnwrittenLeaseNeedsNoOperator(t *testing.T) {
 	c.wantRisks()
 }
 
-// TestSecondLostLogUnderAnUnwrittenLease: with two emptied copies, recovery would not take the third for a member.
+// TestSecondLostLogUnderAnUnwrittenLease: with two emptied copies, recovery would not take the third for a member. A copy that
+// is merely stale does no such harm.
 func TestSecondLostLogUnderAnUnwrittenLease(t *testing.T) {
-	c := newCluster(t, 3)
-	ino, _ := c.store()
-	loc := c.lease(Mount{}, ino)
-	emptied, _ := c.members(loc)
-	emptied.copies[loc.Chunk].version = 0
-	c.server(c.other(loc)).die()
-	c.leadAnew()
-	c.server(c.other(loc)).awaitLog()
-	c.wantRisks(loc.Chunk)
+	for version := range chunk.Version(2) {
+		c := newCluster(t, 3)
+		ino, _ := c.store()
+		loc := c.lease(Mount{}, ino)
+		c.write(loc)
+		c.finish(ino, loc)
+		loc = c.lease(Mount{}, ino)
+		stale, _ := c.members(loc)
+		stale.copies[loc.Chunk].version = version
+		c.server(c.other(loc)).die()
+		c.leadAnew()
+		c.server(c.other(loc)).awaitLog()
+		c.wantRisks([]chunk.ID{loc.Chunk}[version:]...)
+	}
 }
 
 // TestLogsLeaveFewerEmptyCopiesThanTheGoal: the lease ends first, though a member has all its writes.
@@ -245,4 +251,30 @@ func TestRaisedCopyIsAMember(t *testing.T) {
 	c.leadAnew()
 	c.server(1).awaitLog()
 	c.wantRisks()
+}
+
+// TestIncompleteCopyIsNoProof: the waiting disk and its log have the block that the other copy has lost.
+func TestIncompleteCopyIsNoProof(t *testing.T) {
+	c := newCluster(t, 3).healing()
+	_, loc := c.store()
+	a, _ := c.members(loc)
+	a.copies[loc.Chunk].doubted = true
+	c.rot(loc, 0, 0b10)
+	a.awaitLog()
+	if c.pass(3 * repairDelay); !c.Replicas.plan.Healing().Incomplete(loc.Chunk) {
+		t.Fatal("no copy was made of the good blocks")
+	}
+	c.wantRisks(loc.Chunk)
+}
+
+// TestDiskThatHasDroppedOutOfASet: it comes back without its SSD, while the other member is down.
+func TestDiskThatHasDroppedOutOfASet(t *testing.T) {
+	c := newCluster(t, 3)
+	_, loc := c.create()
+	c.write(loc)
+	a, b := c.members(loc)
+	b.die()
+	c.must(c.Registry.Trouble(a.conn, &wire.Trouble{Lost: []chunk.ID{loc.Chunk}}))
+	a.awaitLog()
+	c.wantRisks(loc.Chunk)
 }
