@@ -16,7 +16,6 @@ import (
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/internal/ssd"
-	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/segment"
 )
 
@@ -136,12 +135,11 @@ func (d *disk) openStore(cfg *Config, shared *ssd.SSD, server segment.Identity, 
 		return err
 	}
 	cfg.Log.Info("kind of disk", "dir", d.path, "kind", medium, "why", why)
-	defer func() { findLog = nil }() // the store keeps its Config, and findLog the disk that this one replaces
 	store, err := segment.Open(useSSD(shared, d.path, segment.Config{
 		Medium: medium, Buffers: cfg.diskBuffers(disks), IndexCache: cfg.firstShare(disks), Cache: cfg.ReadCache,
 		Disk: d.eng, Limit: cfg.Limit, Share: cfg.Share, Scrub: cfg.Scrub, SlowAfter: cfg.SlowAfter, SegmentSize: segmentSize(cfg), ContainerSegments: cfg.ContainerSegments,
 		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create, Checks: &d.checks,
-		FindWAL: func(w wal.Wanted, use func([][]byte) error) error { return findLog(w, use) },
+		FindWAL: findLog,
 	}))
 	if err != nil {
 		return datadir.Explain(err, d.path)

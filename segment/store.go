@@ -111,7 +111,7 @@ type Store struct {
 	stat  *stats
 	work  work
 
-	findWAL walFinder
+	findWAL walFinder // during recovery
 
 	queues bool // what is submitted to the disk from many goroutines shares system calls
 
@@ -277,6 +277,7 @@ func Open(cfg Config) (*Store, error) {
 		err = cmp.Or(s.containers.err(), err)
 		return nil, errors.Join(fmt.Errorf("open segment store: %w", err), s.closeFiles())
 	}
+	s.findWAL, cfg.FindWAL = nil, nil // the store must not keep alive what they refer to
 	if err := s.start(&cfg); err != nil {
 		s.Abandon(err)
 		_ = s.Close() // it has the same error
