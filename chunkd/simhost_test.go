@@ -166,7 +166,11 @@ func (h *simHost) await(what string, limit time.Duration, ok func(*Server) bool)
 	}
 	for !ok(b.server) {
 		if time.Since(began) > limit {
-			h.fatalf("not after %v: %s; the SSD has %+v, the disks %+v", limit, what, b.server.ssd.Health(), b.server.Stats().Disks)
+			var disks []string
+			for _, d := range b.server.shelf.all() {
+				disks = append(disks, d.state().Error)
+			}
+			h.fatalf("not after %v: %s; the SSD is %+v, and the disks have the errors %q", limit, what, b.server.ssd.Health(), disks)
 		}
 		time.Sleep(max(time.Since(began)/8, time.Millisecond))
 	}
