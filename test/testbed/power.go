@@ -22,7 +22,12 @@ type Server struct {
 }
 
 // Servers lists those that run, by name.
-func (c *Cluster) Servers() (list []Server) {
+func (c *Cluster) Servers() []Server {
+	return slices.CompactFunc(c.serverProcesses(), func(a, b Server) bool { return a.Name == b.Name })
+}
+
+// serverProcesses is Servers with a master of several voters twice: it has a parent and a child.
+func (c *Cluster) serverProcesses() (list []Server) {
 	for _, pid := range c.withParents("") {
 		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // else it has ended
 		args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:]
@@ -46,7 +51,7 @@ func (c *Cluster) CutPower() error {
 		return err
 	}
 	var pids []int
-	for _, s := range c.Servers() {
+	for _, s := range c.serverProcesses() {
 		pids = append(pids, s.pid)
 	}
 	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
