@@ -183,6 +183,10 @@ func (o options) selectRows() (calls.Selection, error) {
 	if slices.Contains(list(o.mountOptions), "direct_io") {
 		rows = rows.ForDirectIO()
 	}
+	// While the servers are down, munmap of a file can hold the lock on the memory of this process, which has to start them.
+	if slices.Contains(list(o.faults), "power") {
+		rows = rows.Where(func(r *calls.Row) bool { return r.Effect != calls.Load && r.Effect != calls.Store })
+	}
 	return rows, err
 }
 
