@@ -148,6 +148,8 @@ func (r *Lost) enoughNotes(f *Facts) bool {
 		switch {
 		case code == status.OK && a.Reply.Version >= f.Chunk.Version:
 			return true
+		case code == status.Corrupt: // no wait brings that note back
+			outdated++
 		case code != status.OK && code != status.NoChunk && !old:
 			silent++
 		case code == status.OK && a.Reply.Version == 0:
@@ -166,7 +168,13 @@ func (r *Lost) enoughNotes(f *Facts) bool {
 
 // lostNotes tells whether all copies with the newest note may have lost it.
 func (r *Lost) lostNotes(f *Facts) bool {
-	outdated := lostWrites(f, r.Notes, func(n *wire.NoteReply) chunk.Version { return n.Version })
+	notes := slices.Clone(r.Notes)
+	for i := range notes {
+		if a := &notes[i]; status.CodeOf(a.Err) == status.Corrupt { // like a copy at version 0
+			*a = Answer[wire.NoteReply]{Server: a.Server}
+		}
+	}
+	outdated := lostWrites(f, notes, func(n *wire.NoteReply) chunk.Version { return n.Version })
 	return outdated > 0 && (len(f.Set) > 0 || outdated >= leastNoted(&f.Chunk))
 }
 

@@ -361,3 +361,15 @@ func TestLostWritesOfAMovedDisk(t *testing.T) {
 		}
 	}
 }
+
+// TestDamagedNoteOfTheLastCopy: the recovery goes on, and the chunk does not vanish behind the end of its file.
+func TestDamagedNoteOfTheLastCopy(t *testing.T) {
+	f := leased(1, 1)
+	f.Up, f.Set, f.Witnesses = []chunk.Server{1}, []chunk.Server{1}, []chunk.Server{1}
+	r := New().Add(1, 7, 0)
+	r.Heard(f)
+	r.Notes = []Answer[wire.NoteReply]{{Server: 1, Err: status.Corrupt}}
+	if step := r.Noted(f); step.Action != LogNote || step.Note.Size != chunk.Size+1 {
+		t.Errorf("next is %+v", step)
+	}
+}
