@@ -12,7 +12,7 @@ var absenceMutations = []aimed{
 	{mutation{"absent-disk-forgotten", "a paused writer continues a copy whose disk has left", "chunkd/departed.go",
 		"	resend()\n", ""}, named("./chunkd", "TestNoCopyWithAHole")},
 	{mutation{"absent-space-purges", "writes purge the trash while the free disks are away", "master/internal/trashkeeper/reclaim.go",
-		" && !r.host.SpaceAway()", ""}, named("./master/internal/trashkeeper", "TestAbsentSpaceDisplacesNoTrash")},
+		"if r.host.SpaceAway() {", "if false {"}, named("./master/internal/trashkeeper", "TestAbsentSpaceDisplacesNoTrash")},
 	{mutation{"absent-history-drops-notes", "a master that is behind has notes removed", "master/internal/chunks/leases.go",
 		"	if l.rollback.Behind() {\n		return reply, nil\n	}\n", ""}, named(chunksPackage, "TestMasterThatIsBehindKeepsNotes")},
 }

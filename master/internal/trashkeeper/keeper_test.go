@@ -202,6 +202,9 @@ func TestAbsentSpaceDisplacesNoTrash(t *testing.T) {
 		f.tick(checkInterval)
 	}
 	f.wantBytes(200)
+	f.k.Reclaim(1, func(error) {}) // a write without room takes what it needs, and not up to the mark
+	f.tick(checkInterval)
+	f.wantBytes(100)
 }
 
 func TestReclaim(t *testing.T) {

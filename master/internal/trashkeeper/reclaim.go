@@ -51,7 +51,7 @@ func (k *Keeper) CheckSpace() (wanted uint64) {
 	r := &k.reclaim
 	total, free := r.host.Space()
 	written := total == r.total && free < r.free // with another total, a server has come or gone
-	if written && !r.cfg.NoReclaim && !r.host.SpaceAway() {
+	if written && !r.cfg.NoReclaim {
 		r.want(min(r.wanted+r.free-free, r.shortfall()))
 	}
 	r.checked, r.total, r.free = r.host.Now(), total, free
@@ -166,8 +166,11 @@ func (r *reclaimer) checkAccount(id uint32) bool {
 	return true
 }
 
-// shortfall is how far the free space is below the low-water mark.
+// shortfall is how far the free space is below the low-water mark; 0 while that is not known.
 func (r *reclaimer) shortfall() uint64 {
+	if r.host.SpaceAway() {
+		return 0
+	}
 	total, free := r.host.Space()
 	mark := total / lowWater
 	return mark - min(mark, free)
