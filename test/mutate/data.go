@@ -46,7 +46,7 @@ var dataMutations = []aimed{
 		"master/internal/chunks/recovery.go", "return !slices.Contains(valid, s) ||", "return valid == nil && false ||"},
 		named(chunksPackage, "TestSyncedWritesAreAwaited")},
 	{mutation{"data-forgotten-unasked", "a chunkserver with the last synced writes is forgotten without --force",
-		"master/internal/chunks/decommission.go", " || d.recovery.awaits(c.ID, id)", ""},
+		"master/internal/chunks/decommission.go", " || d.recovery.awaits(&c, id)", ""},
 		named(chunksPackage, "TestSyncedWritesAreAwaited")},
 	{mutation{"data-unequal-copies", "copies that differ are raised together", "master/reconcile/reconcile.go",
 		"!x.Damaged && x.Length == y.Length && slices.Equal(x.Blocks, y.Blocks)", "true"}, choice},

@@ -86,7 +86,7 @@ func (d *Decommission) countAtStake(part placement.Part, done func(n uint64, err
 		if c.Part || c.Reserved {
 			return
 		}
-		atStake := !c.Bare && !safe(c.ID) || d.recovery.awaits(c.ID, id)
+		atStake := !c.Bare && !safe(c.ID) || d.recovery.awaits(&c, id)
 		if c.Coded {
 			t, _ := d.stripes().Of(c.ID)
 			atStake = atStake || len(slices.DeleteFunc(t.List(), safe)) > int(t.M)

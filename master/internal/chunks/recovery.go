@@ -53,15 +53,18 @@ func (r *Recovery) Stalled() (files []inode.Ino) {
 	return slices.Compact(files)
 }
 
-// awaits reports whether the recovery of a chunk waits for synced writes that a chunkserver may have.
-func (r *Recovery) awaits(id chunk.ID, s chunk.Server) bool {
-	if lost := r.table.Get(id); lost == nil || !lost.Stalled() {
+// awaits reports whether the recovery of a lease waits for synced writes that a chunkserver may have, or would if it began:
+// no copy that serves is known to be of the set.
+func (r *Recovery) awaits(c *state.ChunkInfo, s chunk.Server) bool {
+	member := func(k placement.CopyInfo) bool { return isValid(k) && (k.InLease || c.Fresh || c.Min == c.Version) }
+	stalled := r.Has(c.ID) && r.table.Get(c.ID).Stalled()
+	if !stalled && (c.Lease == 0 || c.Bare || slices.ContainsFunc(r.replicas.plan.Copies(c.ID), member)) {
 		return false
 	}
-	if absence, ok := state.AbsenceOf(r.host.State(), s); ok && !slices.Contains(absence.Leases, id) {
+	if absence, ok := state.AbsenceOf(r.host.State(), s); ok && !slices.Contains(absence.Leases, c.ID) {
 		return false
 	}
-	return leaseSet(r.replicas.plan.LeaseSet(id)).mayHave(s)
+	return leaseSet(r.replicas.plan.LeaseSet(c.ID)).mayHave(s)
 }
 
 // Start begins to recover a chunk, unless that is under way.

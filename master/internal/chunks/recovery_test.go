@@ -43,16 +43,17 @@ func TestSyncedWritesAreAwaited(t *testing.T) {
 				if noted {
 					written.copies[loc.Chunk].note.Size = 1 << 20
 				}
-				c.host.closed = true
-				c.Recovery.Start(loc.Chunk)
-				if c.pass(10 * time.Minute); !slices.Equal(c.Recovery.Stalled(), []inode.Ino{ino}) {
-					t.Fatalf("the files %v wait, and the chunk is %+v", c.Recovery.Stalled(), c.chunk(loc.Chunk))
-				}
 				forget := func(force bool) error {
 					_, err := await(c, func(done func(*wire.ForgetReply, error)) {
 						c.Decommission.ForgetServer(&wire.ForgetArgs{Server: written.reg.Addr, Force: force}, done)
 					})
 					return err
+				}
+				wantCode(t, "forget before the recovery", forget(false), status.Busy)
+				c.host.closed = true
+				c.Recovery.Start(loc.Chunk)
+				if c.pass(10 * time.Minute); !slices.Equal(c.Recovery.Stalled(), []inode.Ino{ino}) {
+					t.Fatalf("the files %v wait, and the chunk is %+v", c.Recovery.Stalled(), c.chunk(loc.Chunk))
 				}
 				wantCode(t, "forget without force", forget(false), status.Busy)
 				best := written
