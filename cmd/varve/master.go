@@ -61,6 +61,10 @@ func checkVoterDir(f *conf.File, dir, state string) error {
 	if err := cmp.Or(datadir.Check(dir), points.Require(dir)); err != nil {
 		return err
 	}
+	if at := points.Unmounted(dir); at != "" {
+		output.Logger(f.Cluster.Log).Error("the directory has files, but lies below a mount point of /etc/fstab that is not mounted; "+
+			"stop this process and mount it, or remove that line", "dir", dir, "mount point", at)
+	}
 	if err := points.Note(dir); err != nil {
 		output.Logger(f.Cluster.Log).Warn("the mount point of the directory is not noted; see the settings master.state "+
 			"and metalogger.state", "dir", dir, "err", err)
