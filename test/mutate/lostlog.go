@@ -31,7 +31,7 @@ var lostLogMutations = []aimed{
 		"if held&inode.S != 0 {", "if _, shared := m.shared[ino]; shared {"},
 		named("./master/internal/grants", "TestNotesOfAWriterBesideAPresumedSharer")},
 	{mutation{"lostlog-open-unnamed", "a file that was open is named only when a program asks for it", "master/internal/chunks/logs.go",
-		"if l.replicas.onlyInvalid(c.ID) {", "if false {"}, named(chunksPackage, "TestEmptiedLeaseIsNamed")},
+		"case l.replicas.onlyInvalid(c.ID) &&", "case false &&"}, named(chunksPackage, "TestEmptiedLeaseIsNamed")},
 	{mutation{"lostlog-moved", "a disk that has moved is in no set", "master/internal/chunks/audits.go",
 		"cmp.Or(m.Writer, s.id)", "cmp.Or(s.id)"}, named(chunksPackage, "TestLostLogOfAMovedDisk")},
 	{mutation{"lostlog-moved-witness", "a member whose disk has moved testifies that nothing was written", "master/reconcile/doubted.go",

@@ -24,6 +24,9 @@ import (
 //
 // When no chunk is at risk, all waiting disks are ordered to discard their logs. Else only the operator can do that. The
 // leases are looked at first, so that a chunk whose lease ends meanwhile is not missed.
+//
+// Also while no disk waits, Logs ends the leases none of whose copies is valid: their logs were discarded, or their disks have
+// moved. The writer may be dead, and only recovery tells whether the file is whole or must be repaired.
 type Logs struct {
 	*term
 	servers  *Servers
@@ -137,8 +140,7 @@ func (l *Logs) endLeases(logs []awaited, at uint32, none bool, done func(none bo
 	})
 }
 
-// leasesAtRisk finds those in one part of the table of leases. It also finds the leases all of whose copies have lost writes
-// already: their writers may be dead, and the files must be named and repaired without a program's asking for them.
+// leasesAtRisk finds those in one part of the table of leases.
 func (l *Logs) leasesAtRisk(logs []awaited, at uint32, done func(risks []state.ChunkInfo, next uint32)) {
 	if l.ended {
 		return
@@ -153,9 +155,6 @@ func (l *Logs) leasesAtRisk(logs []awaited, at uint32, done func(risks []state.C
 			continue
 		}
 		spare, holders := spareOf(&c), l.replicas.holders(c.ID)
-		if l.replicas.onlyInvalid(c.ID) {
-			spare = min(spare, len(holders)-1)
-		}
 		if spare < 0 {
 			risks = append(risks, c)
 		} else if spare < len(holders)-len(l.replicas.Valid(c.ID)) { // placement does not know which stale ones are emptied
@@ -181,19 +180,19 @@ func (l *Logs) leasesAtRisk(logs []awaited, at uint32, done func(risks []state.C
 func (l *Logs) spareCopies(writers []chunk.Server) func(*state.ChunkInfo) int {
 	plan, away, lacking := l.replicas.plan, l.servers.absentees(), l.disks.unsettledAmongReady()
 	const none, all = -1, math.MaxInt
-	member := func(k placement.CopyInfo) bool {
-		return isValid(k) || k.Up && k.State == placement.Ahead // the last leader was raising it
-	}
+	raised := func(k placement.CopyInfo) bool { return k.Up && k.State == placement.Ahead } // by the last leader
 	return func(c *state.ChunkInfo) int {
 		known := len(plan.LeaseSet(c.ID)) > 0 // it does not list a member whose disk has dropped out
 		switch {
+		case l.replicas.onlyInvalid(c.ID) && !slices.ContainsFunc(plan.Copies(c.ID), raised):
+			return none
 		case len(writers) == 0:
 			return all
 		case plan.Healing().Incomplete(c.ID), known && l.replicas.current(c.ID) == 0:
 			return none
 		case known, !slices.ContainsFunc(writers, func(id chunk.Server) bool { return l.audits.mayBeMember(id, c.ID) }):
 			return all
-		case !slices.ContainsFunc(plan.Copies(c.ID), member):
+		case len(l.replicas.holders(c.ID)) == 0:
 			return none
 		}
 		return int(c.Goal) - 1 - away.count(c) - lacking

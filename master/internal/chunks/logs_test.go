@@ -278,3 +278,21 @@ func TestDiskThatHasDroppedOutOfASet(t *testing.T) {
 	a.awaitLog()
 	c.wantRisks(loc.Chunk)
 }
+
+// TestLeaseOnAMovedDiskIsEnded: a copy that appears on a chunkserver that has reported is unsure, and is not verified under
+// a lease. Its chunk would count as missing until the dead writer's session ends.
+func TestLeaseOnAMovedDiskIsEnded(t *testing.T) {
+	c := newCluster(t, 3)
+	ino, loc := c.create()
+	c.write(loc)
+	a, b := c.members(loc)
+	a.die()
+	b.die()
+	c.leadAnew()
+	to := c.server(c.other(loc))
+	to.copies[loc.Chunk] = a.copies[loc.Chunk]
+	c.must(to.report())
+	if c.pass(2 * time.Second); !slices.Contains(c.host.preempted, ino) {
+		t.Error("the lease is not revoked")
+	}
+}
