@@ -88,7 +88,7 @@ func (c *logCost) print(out io.Writer) {
 	}
 	slices.Sort(files)
 	if files = slices.Compact(files); len(files) > 0 {
-		fmt.Fprintf(out, "\nfiles whose last synced writes may be only in the awaited logs: %d\n", len(files))
+		fmt.Fprintf(out, "\nfiles whose last synced writes may be only in a log for which any disk waits: %d\n", len(files))
 	}
 	for _, name := range files {
 		fmt.Fprintln(out, " ", name)
