@@ -64,7 +64,7 @@ quick:
 # start. It stops at the first failure. PARTS=all adds the longer targets. Those from stripes on need further programs,
 # which their comments name. The machine must be idle.
 SOAK    := tests torment mutate site
-LONGER  := sim test-ha isize linear restarts fairness torment-ec torment-filled torture scale migration aged \
+LONGER  := sim test-ha isize linear restarts fairness torment-ec torment-filled torture power-cuts scale migration aged \
            scale-placement drains test-balance rekey twins limits fuzz test-race test-csi upgrades \
            stripes snap-readers two-sites test-autofs test-vm test-exports test-import test-gateways test-kubernetes test-kubelet
 PARTS   ?= $(SOAK)

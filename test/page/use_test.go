@@ -30,7 +30,7 @@ func TestAddress(t *testing.T) {
 	p.see("1 of 20 chunkservers")
 	p.until("location.hash === '#servers?sort=-server&filter=store7+up'")
 	p.click("10.0.1.27:9422")
-	p.see("identity c0000007", "90% hits", "/srv/nvme, 2.0 TiB written", "80% hits", "backlog 5.0 MiB of 1.0 GiB")
+	p.see("identity c0000007", "90% hits", "/srv/nvme, ok, 2.0 TiB written", "80% hits", "backlog 5.0 MiB of 1.0 GiB")
 	p.do(chromedp.NavigateBack())
 	first("10.0.1.27:9422")
 	p.until("document.querySelector('input')?.value === 'store7 up'")

@@ -55,6 +55,7 @@ var operatorsDay = []string{
 	done
 	varve disk label $ON/var/lib/disk ssd; refused 'in use' varve disk forget $ON:9422/var/lib/disk
 	varve disk drain $ON/var/lib/disk; varve disk undrain $ON/var/lib/disk; varve server drain $ON --wait; varve server undrain $ON
+	varve disk discard-log --all --force | grep 'no disk waits'; refused 'no disk that waits' varve disk discard-log $ON
 	refused 'forget it' varve server drain $OFF`,
 }
 
@@ -65,7 +66,7 @@ const operatorsEvening = `varve server forget $OFF; varve master remove 2; varve
 // notForASite are the commands that run a daemon, or need no cluster, or need a MooseFS. Most of perf needs no cluster.
 var notForASite = []string{
 	"chunkd", "metalogger", "mount", "up", "mirror run", "init", "master recover", "master verify", "inspect", "perf",
-	"sample-config", "completion", "help", "import",
+	"sample-config", "completion", "help", "import", "ssd",
 }
 
 // TestDayAfterAPowerCut starts a whole site anew without one voter, one chunkserver and a mount that was writing.
