@@ -201,13 +201,19 @@ func TestCopiesAreVerifiedWhileADiskWaits(t *testing.T) {
 
 // TestUnwrittenLeaseNeedsNoOperator: a file was created just before the power cut. Two copies would have had its note.
 func TestUnwrittenLeaseNeedsNoOperator(t *testing.T) {
-	c := newCluster(t, 3)
-	c.create()
-	c.server(1).die()
-	c.host.closed = true
-	c.leadAnew()
-	c.server(1).awaitLog()
-	c.wantRisks()
+	for _, writerLives := range []bool{false, true} {
+		c := newCluster(t, 3)
+		_, loc := c.create()
+		c.server(1).die()
+		c.host.closed = !writerLives
+		c.leadAnew()
+		c.server(1).awaitLog()
+		if writerLives { // until the disk waits
+			c.host.closed = true
+			c.Recovery.Start(loc.Chunk)
+		}
+		c.wantRisks()
+	}
 }
 
 // TestSecondLostLogUnderAnUnwrittenLease: with two emptied copies, recovery would not take the third for a member. A copy that
