@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
 
 	"github.com/varvefs/varve/client/internal/saved"
@@ -99,6 +100,14 @@ func (id *identity) LockedOut(why error) {
 		"err", why, "unsent changes", changes, "unwritten files", files)
 	halt(c, why)
 	sessionOwner{c}.Kept(nil)
+}
+
+// warnOf logs the failure of a request that no program waits for, unless the client has ended or is locked out: then
+// all requests fail, and the cause is logged once.
+func (c *Client) warnOf(err error, msg string, attrs ...slog.Attr) {
+	if c.ctx.Err() == nil && status.CodeOf(err) != status.LockedOut {
+		c.log.LogAttrs(c.ctx, slog.LevelWarn, msg, append(attrs, slog.String("err", err.Error()))...)
+	}
 }
 
 // LockedOut is why the masters refuse the client's credential for good; nil: they do not. From then on every call

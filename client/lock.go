@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"time"
 
@@ -88,7 +89,7 @@ func (c *Client) lock(ctx context.Context, l wire.Lock, lost func() error) (wire
 	}
 	for wait := time.Millisecond; ; wait = min(2*wait, backoffMax) { // a withdrawal may overtake its request
 		if err := c.ses.Do(c.ctx, &wire.LockCancel{Token: l.Token}, nil, nil); err != nil && !errors.Is(err, status.NotFound) {
-			c.log.Warn("withdraw a waiting lock", "inode", uint64(l.Ino), "err", err)
+			c.warnOf(err, "withdraw a waiting lock", slog.Uint64("inode", uint64(l.Ino)))
 		}
 		select {
 		case err := <-done:

@@ -65,7 +65,7 @@ func (e *early) reserve(count int) {
 	defer e.mu.Unlock()
 	e.numbers.asking = false
 	if err != nil {
-		e.c.log.Warn("no inode numbers were reserved", "err", err)
+		e.c.warnOf(err, "no inode numbers were reserved")
 		return
 	}
 	if e.c.ses.ID() != session {

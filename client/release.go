@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/varvefs/varve/client/session"
@@ -97,8 +98,8 @@ func (c *Client) releaseAll() {
 	for len(req.Rights) > 0 {
 		part := &wire.Release{Rights: req.Rights[:min(len(req.Rights), maxHeld)]}
 		req.Rights = req.Rights[len(part.Rights):]
-		if err := c.ses.Do(context.Background(), part, nil, nil); err != nil && c.ctx.Err() == nil {
-			c.log.Warn("release of closed files", "files", len(part.Rights), "err", err)
+		if err := c.ses.Do(context.Background(), part, nil, nil); err != nil {
+			c.warnOf(err, "release of closed files", slog.Int("files", len(part.Rights)))
 		}
 	}
 	for _, n := range nodes {
