@@ -63,7 +63,7 @@ quick:
 # Runs those of PARTS that have not passed on this commit, and then repeats PARTS until MINUTES have gone by since the
 # start. It stops at the first failure. PARTS=all adds the longer targets. Those from stripes on need further programs,
 # which their comments name. The machine must be idle.
-SOAK    := tests torment mutate site
+SOAK    := tests test-systemd torment mutate site
 LONGER  := sim test-ha isize linear restarts fairness torment-ec torment-filled torture power-cuts scale migration aged \
            scale-placement drains test-balance rekey twins limits fuzz test-race test-csi upgrades \
            stripes snap-readers two-sites test-autofs test-vm test-exports test-import test-gateways test-kubernetes test-kubelet
@@ -209,6 +209,16 @@ test-gateways: build bin/versitygw
 	@SYSTEMD_OFFLINE=1 packaging/needs.sh fusermount3 ip curl openssl getfattr setfacl /usr/bin/aws rclone restic smbd smbclient
 	VARVE_GATEWAYS=1 AWS_EC2_METADATA_DISABLED=true VARVE_PROGRAM=$(abspath $(BIN)) unshare --net sh -c \
 	  'ip link set lo up && $(GOTEST) -count=1 -parallel 1 -timeout 30m -v -run "$(RUN)" ./test/gateways'
+
+# Installs the packages on Debian hosts with systemd, by the commands of the manual. Under writers it then reboots them,
+# cuts their power, upgrades them from the last release, and goes back; as root, with 4 GiB of free memory. RUN selects
+# tests. The first run downloads Debian 12 into the user's cache directory.
+.PHONY: test-systemd
+test-systemd:
+	@packaging/needs.sh ip git mkfs.ext4 mmdebstrap
+	rm -rf bin/packages && packaging/package.sh bin/packages '$(VERSION)' $$(go env GOHOSTARCH) >/dev/null
+	$(FULL) VARVE_PACKAGES=$(abspath bin/packages) $(GOTEST) -count=1 -timeout 1h -v -run '$(RUN)' \
+	  -exec 'unshare --pid --mount-proc --kill-child' ./test/systemd
 
 # The S3 gateway, in the version that the manual names.
 bin/versitygw: docs/operating/s3.md

@@ -11,7 +11,7 @@ missing=()
 # Only benchmarks and longer targets ask for these.
 of+=([mkfs.xfs]=xfsprogs [mfsmaster]=moosefs-master [mfschunkserver]=moosefs-chunkserver [mfsmount]=moosefs-client [mfscli]=moosefs-cli
   [/usr/bin/python3]=python3 [/usr/bin/aws]=awscli [rclone]=rclone [restic]=restic [smbclient]=smbclient
-  [smbd]="samba samba-vfs-modules")
+  [smbd]="samba samba-vfs-modules" [mmdebstrap]=mmdebstrap)
 for tool; do
   type -P "$tool" >/dev/null || missing+=(${of[$tool]})
 done
