@@ -128,6 +128,25 @@ func checkHost(name string) error {
 	return nil
 }
 
+// Check returns the error for which Start would refuse the configuration before it looks at any disk.
+func (c Config) Check() error {
+	_, _, err := c.parse()
+	return err
+}
+
+// parse checks the configuration, and returns it with its defaults and with plain paths in Dirs.
+func (c Config) parse() (Config, dirList, error) {
+	dirs, err := parseDirs(c.Dirs)
+	if err == nil {
+		c.Dirs = dirs.paths()
+		c, err = c.withDefaults()
+	}
+	if err == nil {
+		err = c.checkSSD(dirs)
+	}
+	return c, dirs, err
+}
+
 func (c Config) withDefaults() (Config, error) {
 	if err := checkHost(c.Host); err != nil {
 		return c, err

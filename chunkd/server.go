@@ -120,14 +120,7 @@ func Start(cfg Config) (*Server, error) {
 
 // openServer is the part of Start that needs no network. It also returns the settings for the connections to masters.
 func openServer(cfg Config) (_ *Server, lc link.Config, err error) {
-	dirs, err := parseDirs(cfg.Dirs)
-	if err == nil {
-		cfg.Dirs = dirs.paths()
-		cfg, err = cfg.withDefaults()
-	}
-	if err == nil {
-		err = cfg.checkSSD(dirs)
-	}
+	cfg, dirs, err := cfg.parse()
 	if err != nil {
 		return nil, lc, fmt.Errorf("chunkserver: %w", err)
 	}

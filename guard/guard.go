@@ -45,6 +45,8 @@ type Config struct {
 	// Patience is how long the child may take to end when it is told to; default 30 s.
 	Patience time.Duration
 	Log      *slog.Logger // nil: slog.Default()
+	// Final is the exit status of a child that is not to be started again; 0: there is none.
+	Final int
 
 	others []string // that the last child has named; a new one may die before it knows them
 }
@@ -59,7 +61,7 @@ const (
 
 // Run starts the child, and again whenever it dies, until ctx ends; then it
 // stops the child and waits for it. The error is that of the last child if it
-// ended by itself and badly while it was being stopped, or could never be started.
+// ended by itself and badly while it was being stopped, or with the status Final, or could never be started.
 func Run(ctx context.Context, cfg Config) error {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
@@ -81,7 +83,7 @@ func Run(ctx context.Context, cfg Config) error {
 		if ctx.Err() != nil {
 			return err
 		}
-		if first && !ran {
+		if first && !ran || EndedWith(err, cfg.Final) {
 			return err
 		}
 		if time.Since(begun) > quiet {
@@ -95,6 +97,12 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		pause = min(2*pause, lastPause)
 	}
+}
+
+// EndedWith reports whether an error of Run is that of a child with this exit status.
+func EndedWith(err error, status int) bool {
+	var exit *exec.ExitError
+	return errors.As(err, &exit) && exit.ExitCode() == status
 }
 
 // child is one life of the child.

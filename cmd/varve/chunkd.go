@@ -6,10 +6,8 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
-	"os/signal"
 	"runtime"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -50,10 +48,8 @@ func chunkdCommand() *cobra.Command {
 			f.Cluster.KeyFile = cmp.Or(*keyFile, f.Cluster.KeyFile)
 			return f, f.Chunkd.ReadDirsFile()
 		}
-		hangups := make(chan os.Signal, 1)
-		signal.Notify(hangups, syscall.SIGHUP)
-		defer signal.Stop(hangups)
-		return awaitDisks(c.Context(), load, hangups, func(f *conf.File) error { return runChunkd(c, f, load, hangups) })
+		reloads := daemon.Reloads(c.Context())
+		return awaitDisks(c.Context(), load, reloads, func(f *conf.File) error { return runChunkd(c, f, load, reloads) })
 	})
 	return c
 }
@@ -70,12 +66,33 @@ const ssdIndexShare = 16
 // startWait is how long a chunkserver of which one disk is open waits for the others before it serves.
 const startWait = 500 * time.Millisecond
 
-// runChunkd runs a chunkserver. load reads its configuration again.
-func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), hangups <-chan os.Signal) error {
+// setUpChunkd makes and checks the part of a chunkserver's configuration that the settings alone decide.
+func setUpChunkd(f *conf.File) (chunkd.Config, error) {
 	keys, err := keyfile.Open(f.Cluster.KeyFile)
 	if err != nil {
-		return err
+		return chunkd.Config{}, err
 	}
+	machine, _ := os.Hostname() // without it the server is shown by its address
+	s := &f.Chunkd
+	cfg := chunkd.Config{
+		Dirs: s.Dirs, Keys: keys, DataAddr: string(s.Listen), Advertise: string(s.Advertise), Labels: s.Labels, Version: version,
+		Backend: s.Backend, Limit: uint64(s.Limit), Share: s.Share, Scrub: time.Duration(s.Scrub), NoLending: !s.Lend,
+		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), DiskKind: s.DiskKind, StartWait: startWait,
+		SegmentSize: uint32(s.SegmentSize) &^ (1<<20 - 1), Host: s.Host, Name: machine, Rack: s.Rack, Rebalance: s.Rebalance,
+		Encrypt: encryption[s.EncryptData], State: s.State,
+		SSD: s.SSD, SSDSize: uint64(s.SSDSize), SSDWrites: uint64(s.SSDWrites),
+		Addresses: s.Addresses, ClusterNetwork: prefixes(s.ClusterNetwork),
+	}
+	return cfg, cfg.Check()
+}
+
+// runChunkd runs a chunkserver. load reads its configuration again.
+func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), reloads <-chan daemon.Reload) error {
+	cfg, err := setUpChunkd(f)
+	if err != nil {
+		return refuseUnlessDiskless(err)
+	}
+	keys := cfg.Keys
 	set := metrics.NewSet()
 	log := output.Logger(f.Cluster.Log)
 	go keyfile.Watch(c.Context(), keys, log)
@@ -89,26 +106,17 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		return err
 	}
 	defer mon.Close()
-	machine, _ := os.Hostname() // without it the server is shown by its address
 	cache, may, err := daemon.KeepReadCache(c.Context(), int64(f.Chunkd.ReadCache), len(f.Chunkd.Dirs), log)
 	if err != nil {
 		return err
 	}
 	port := func(m gossip.Meta) uint16 { return m.Servers }
-	masters := discovery.Masters(c.Context(), f, keys, f.Chunkd.Masters, port, log)
-	server, err = chunkd.Start(chunkd.Config{
-		Dirs: f.Chunkd.Dirs, Keys: keys, DataAddr: string(f.Chunkd.Listen), Advertise: string(f.Chunkd.Advertise),
-		Masters: masters, HTTP: mon.Addr, Labels: f.Chunkd.Labels, Version: version,
-		Backend: f.Chunkd.Backend, Limit: uint64(f.Chunkd.Limit), Share: f.Chunkd.Share, Scrub: time.Duration(f.Chunkd.Scrub), NoLending: !f.Chunkd.Lend,
-		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
-		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
-		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
-		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
-		Encrypt: encryption[f.Chunkd.EncryptData], State: f.Chunkd.State, ReadCache: cache,
-		SSD: f.Chunkd.SSD, SSDSize: uint64(f.Chunkd.SSDSize), SSDWrites: uint64(f.Chunkd.SSDWrites),
-		SSDIndex:  may() / ssdIndexShare,
-		Addresses: f.Chunkd.Addresses, ClusterNetwork: prefixes(f.Chunkd.ClusterNetwork),
-	})
+	cfg.Masters = discovery.Masters(c.Context(), f, keys, f.Chunkd.Masters, port, log)
+	cfg.HTTP, cfg.Metrics, cfg.Log, cfg.ReadCache, cfg.SSDIndex = mon.Addr, set, log, cache, may()/ssdIndexShare
+	cfg.Memory = func() int64 { return may() / readShare }
+	cfg.IndexCache = func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) }
+	daemon.ShowStatus("opens its disks")
+	server, err = chunkd.Start(cfg)
 	if err != nil {
 		return err
 	}
@@ -122,14 +130,17 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		defer node.Close()
 	}
 	log.Info("chunkserver is ready", "data", server.Addr(), "http", mon.Addr, "dirs", f.Chunkd.Dirs)
-	daemon.NotifyParent(mon.Addr, nil)
+	defer daemon.Announce(mon.Addr, func() string {
+		if err := server.Ready(); err != nil {
+			return err.Error()
+		}
+		return "serves"
+	})()
 	for c.Context().Err() == nil {
 		select {
 		case <-c.Context().Done():
-		case <-hangups:
-			if err := reloadChunkd(server, f, load, log); err != nil {
-				log.Error("reload failed, all stays as it was", "err", err)
-			}
+		case answer := <-reloads:
+			finishReload(answer, reloadChunkd(server, f, load, log), log)
 		}
 	}
 	log.Info("chunkserver stops")

@@ -3,10 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/varvefs/varve/chunkd"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/conf"
 )
@@ -18,22 +18,25 @@ const (
 )
 
 // awaitDisks calls run, and with chunkd.await-disks again for as long as no disk can be used: after a pause or a
-// hangup, with the settings read anew. A service manager would restart the process every second instead.
+// reload, with the settings read anew. A service manager would restart the process every second instead. The unit is
+// active meanwhile, so that the boot goes on and the operator can reload it.
 func awaitDisks(
-	ctx context.Context, load func() (*conf.File, error), hangups <-chan os.Signal, run func(*conf.File) error,
+	ctx context.Context, load func() (*conf.File, error), reloads <-chan daemon.Reload, run func(*conf.File) error,
 ) error {
 	f, err := load()
-	if err == nil {
+	if err = refuseUnlessDiskless(err); err == nil {
 		err = run(f)
 	}
 	for pause := firstDiskPause; lacksDisks(err) && f.Chunkd.AwaitDisks; pause = min(2*pause, longestDiskPause) {
 		log := output.Logger(f.Cluster.Log)
 		log.Error("the chunkserver waits for a disk; if it is retired: systemctl disable --now varve-chunkd",
 			"err", err, "next try in", pause)
+		daemon.ShowWaiting("waits for a disk: " + err.Error())
+		answer := daemon.Reload(func(error) {})
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-hangups:
+		case answer = <-reloads:
 		case <-time.After(pause):
 		}
 		next, bad := load()
@@ -41,9 +44,14 @@ func awaitDisks(
 			bad = keepsDisks(f, next)
 		}
 		if bad == nil {
+			_, bad = setUpChunkd(next)
+		}
+		if lacksDisks(bad) {
+			answer(bad)
+			continue
+		}
+		if finishReload(answer, bad, log); bad == nil {
 			f, err = next, run(next)
-		} else if !lacksDisks(bad) {
-			log.Error("reload failed, all stays as it was", "err", bad)
 		}
 	}
 	return err
@@ -51,4 +59,12 @@ func awaitDisks(
 
 func lacksDisks(err error) bool {
 	return errors.Is(err, chunkd.ErrNoDisk) || errors.Is(err, conf.ErrNoDirs)
+}
+
+// refuseUnlessDiskless is daemon.Refuse for a chunkserver, which can wait for a disk to be named.
+func refuseUnlessDiskless(err error) error {
+	if lacksDisks(err) {
+		return err
+	}
+	return daemon.Refuse(err)
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/cmd/varve/internal/clients"
 	"github.com/varvefs/varve/cmd/varve/internal/clusterkey"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/fileinfo"
 	"github.com/varvefs/varve/cmd/varve/internal/history"
 	"github.com/varvefs/varve/cmd/varve/internal/mirrors"
@@ -55,6 +56,10 @@ func main() {
 		name = mount.FuseHelper
 	}
 	err := run(ctx, rootFor(name), os.Args[1:])
+	if errors.As(err, &daemon.Refusal{}) { // signals stay caught: a supervisor that stops this process needs the status
+		fmt.Fprintln(os.Stderr, "varve:", output.Message(err))
+		os.Exit(daemon.ExitRefused)
+	}
 	stop()
 	if code := moosefs.ExitCode(0); errors.As(err, &code) {
 		os.Exit(int(code))
@@ -117,7 +122,8 @@ func root() *cobra.Command {
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see '%s --help'", err, c.CommandPath())
 	})
-	group(c, "Run a cluster:", up.Command(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mount.Command())
+	group(c, "Run a cluster:", up.Command(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mount.Command(),
+		checkConfigCommand())
 	group(c, "Watch it:",
 		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.EventsCommand())
 	group(c, "Servers and disks:",
@@ -134,7 +140,7 @@ func root() *cobra.Command {
 		operator.MissingCommand(), fileinfo.CheckCommand(), fileinfo.RepairCommand(), operator.UnknownCommand(), salvage.Command())
 	group(c, "Look inside and measure:", offline.InspectCommand(), bench.Command(), sampleCommand())
 	c.AddCommand(formerly("snapshot", snapshot.Command()), formerly("rmsnapshot", snapshot.RemoveCommand()))
-	c.AddCommand(manCommand())
+	c.AddCommand(manCommand(), reloadCommand())
 	return c
 }
 

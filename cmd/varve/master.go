@@ -24,9 +24,11 @@ import (
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
 	"github.com/varvefs/varve/internal/account"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/internal/keyfile"
 	"github.com/varvefs/varve/master"
+	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/offheap"
 	"github.com/varvefs/varve/memory"
 	"github.com/varvefs/varve/web"
@@ -43,12 +45,12 @@ func masterCommand() *cobra.Command {
 	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
 		f, err := s.Load(c)
 		if err != nil {
-			return err
+			return daemon.Refuse(err)
 		}
 		if err := checkVoterDir(f, f.Master.Dir, f.Master.State); err != nil {
 			return fmt.Errorf("master.dir: %w", err)
 		}
-		answerHangups(c, f, s.Load)
+		answerReloads(c, f, s.Load)
 		return datadir.Explain(runMaster(c, f), f.Master.Dir)
 	})
 	return c
@@ -93,23 +95,34 @@ func masterQuorum(f *conf.File) (election.Quorum, error) {
 	return q, err
 }
 
+// voterSetup is what a master or metalogger derives from its settings before it starts.
+type voterSetup struct {
+	keys   *auth.Keyring
+	token  *web.Token // nil: none
+	name   string
+	quorum election.Quorum
+}
+
+func setUpMaster(f *conf.File) (v voterSetup, err error) {
+	if v.keys, err = keyfile.Open(f.Cluster.KeyFile); err != nil {
+		return v, daemon.Refuse(err)
+	}
+	if v.token, err = settings.ReadToken(f.Master.HTTPTokenFile); err != nil {
+		return v, daemon.Refuse(err)
+	}
+	if v.name, err = nameOr(f.Master.Name); err != nil {
+		return v, err
+	}
+	v.quorum, err = masterQuorum(f)
+	return v, err
+}
+
 func runMaster(c *cobra.Command, f *conf.File) error {
-	keys, err := keyfile.Open(f.Cluster.KeyFile)
+	v, err := setUpMaster(f)
 	if err != nil {
 		return err
 	}
-	token, err := settings.ReadToken(f.Master.HTTPTokenFile)
-	if err != nil {
-		return err
-	}
-	name, err := nameOr(f.Master.Name)
-	if err != nil {
-		return err
-	}
-	q, err := masterQuorum(f)
-	if err != nil {
-		return err
-	}
+	keys, name, q := v.keys, v.name, v.quorum
 	if guarded(f, q) && os.Getenv(guard.Variable) == "" {
 		return supervisor.Run(c.Context(), f, q, keys)
 	}
@@ -122,6 +135,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	set.RegisterMetricsWriter(line.WriteMetrics)
 	log := masterLog(f)
 	go keyfile.Watch(c.Context(), keys, log)
+	daemon.ShowStatus("reads its image and its changelog")
 	m, err := master.Start(master.Config{
 		Dir: f.Master.Dir, Keys: keys, Name: name, Version: version,
 		ClientAddr: string(f.Master.Clients), ServerAddr: string(f.Master.Chunkservers), VIP: prefixes(f.Master.VIP),
@@ -160,9 +174,9 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	if el != nil {
 		m.SetElections(el)
 	}
-	servePage(mon, m, token, log)
+	servePage(mon, m, v.token, log)
 	log.Info("master is ready", "clients", m.ClientAddr(), "chunkservers", m.ServerAddr(), "http", mon.Addr, "dir", f.Master.Dir)
-	daemon.NotifyParent(mon.Addr, nil)
+	defer daemon.Announce(mon.Addr, func() string { return voterState(m.Log(), m.Ready) })()
 	select {
 	case <-c.Context().Done():
 		log.Info("master stops")
@@ -172,6 +186,21 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	el.Close()
 	mon.Close()
 	return m.Close()
+}
+
+// voterState is the line of 'systemctl status'. ready is nil for a voter that never serves.
+func voterState(log *journal.Log, ready func() error) string {
+	switch s := log.Status(); {
+	case s.Leader == 0:
+		return "waits for a majority of the voters to elect a leader"
+	case s.Leader != s.ID:
+		return fmt.Sprintf("follows voter %d", s.Leader)
+	case ready == nil:
+		return "waits for a master to take over"
+	case ready() != nil:
+		return "applies its changelog before it leads"
+	}
+	return "leads"
 }
 
 // servePage adds the web page to the master's HTTP server. Without a token it is open.

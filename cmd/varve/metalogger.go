@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -31,30 +32,37 @@ func metaloggerCommand() *cobra.Command {
 	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
 		f, err := s.Load(c)
 		if err != nil {
-			return err
+			return daemon.Refuse(err)
 		}
 		if err := checkVoterDir(f, f.Metalog.Dir, f.Metalog.State); err != nil {
 			return fmt.Errorf("metalogger.dir: %w", err)
 		}
-		answerHangups(c, f, s.Load)
+		answerReloads(c, f, s.Load)
 		return datadir.Explain(runMetalogger(c, f), f.Metalog.Dir)
 	})
 	return c
 }
 
+func setUpMetalogger(f *conf.File) (v voterSetup, err error) {
+	if v.keys, err = keyfile.Open(f.Cluster.KeyFile); err != nil {
+		return v, daemon.Refuse(err)
+	}
+	if v.name, err = nameOr(f.Metalog.Name); err != nil {
+		return v, err
+	}
+	if len(f.Cluster.Voters) < 2 {
+		return v, daemon.Refuse(errors.New("a metalogger must be one of several voters; list it and the masters in cluster.voters"))
+	}
+	v.quorum, err = election.QuorumOf(f, "metalogger", f.Metalog.ID, string(f.Metalog.Raft))
+	return v, err
+}
+
 func runMetalogger(c *cobra.Command, f *conf.File) error {
-	keys, err := keyfile.Open(f.Cluster.KeyFile)
+	v, err := setUpMetalogger(f)
 	if err != nil {
 		return err
 	}
-	name, err := nameOr(f.Metalog.Name)
-	if err != nil {
-		return err
-	}
-	q, err := election.QuorumOf(f, "metalogger", f.Metalog.ID, string(f.Metalog.Raft))
-	if err != nil {
-		return err
-	}
+	keys, name, q := v.keys, v.name, v.quorum
 	daemon.KeepMemory(c.Context(), nil)
 	set := metrics.NewSet()
 	log := output.Logger(f.Cluster.Log)
@@ -83,7 +91,7 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 		return err
 	}
 	log.Info("metalogger is ready", "voters", m.Addr(), "http", mon.Addr, "dir", f.Metalog.Dir)
-	daemon.NotifyParent(mon.Addr, nil)
+	defer daemon.Announce(mon.Addr, func() string { return voterState(m.Log(), nil) })()
 	select {
 	case <-c.Context().Done():
 		log.Info("metalogger stops")

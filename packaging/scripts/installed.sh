@@ -21,14 +21,22 @@ fi
 [ -d /etc/varve ] || install -d -g varve -m 2755 /etc/varve
 [ -e /etc/varve/varve.toml ] || install -m 644 /usr/share/varve/varve.toml /etc/varve/varve.toml
 
-# Only what runs is restarted.
+# Only what runs is restarted, and only if the new version accepts its settings.
+failed=
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
-  if [ -n "$before" ]; then
-    for role in chunkd metalogger master mirror; do
-      systemctl try-restart "varve-$role.service" || true
-    done
-  fi
+  for role in ${before:+chunkd metalogger master mirror}; do
+    unit=varve-$role.service
+    pid=$(systemctl show -p MainPID "$unit" | sed 's/^MainPID=//')
+    [ "${pid:-0}" != 0 ] || continue
+    if ! /usr/bin/varve check-config --pid "$pid" >/dev/null && [ -d "/proc/$pid" ]; then
+      echo "varve: $unit goes on with the old version; correct its settings, and run 'systemctl restart $unit'" >&2
+      failed=yes
+    elif ! systemctl try-restart "$unit"; then
+      echo "varve: $unit does not start with the new version; 'systemctl status $unit' says why" >&2
+      failed=yes
+    fi
+  done
 fi
 
 # Mounts go on with the old program, unless the operator has made this file. Those that the kubelet has staged follow the
@@ -43,3 +51,6 @@ if [ -n "$before" ] && [ -e /etc/varve/reload-mounts ]; then
     done
   done
 fi
+
+# An upgrade of many hosts must stop at this one.
+[ -z "$failed" ]

@@ -66,7 +66,7 @@ const operatorsEvening = `varve server forget $OFF; varve master remove 2; varve
 // notForASite are the commands that run a daemon, or need no cluster, or need a MooseFS. Most of perf needs no cluster.
 var notForASite = []string{
 	"chunkd", "metalogger", "mount", "up", "mirror run", "init", "master recover", "master verify", "inspect", "perf",
-	"sample-config", "completion", "help", "import", "ssd",
+	"sample-config", "check-config", "reload", "completion", "help", "import", "ssd",
 }
 
 // TestDayAfterAPowerCut starts a whole site anew without one voter, one chunkserver and a mount that was writing.

@@ -52,6 +52,9 @@ func ExtendStop(d time.Duration) error {
 	return notifySystemd(fmt.Sprint("EXTEND_TIMEOUT_USEC=", d.Microseconds()))
 }
 
+// notifyPatience bounds the wait for a service manager whose socket is full.
+const notifyPatience = 10 * time.Second
+
 func notifySystemd(text string) error {
 	name := os.Getenv("NOTIFY_SOCKET")
 	if name == "" {
@@ -59,6 +62,7 @@ func notifySystemd(text string) error {
 	}
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: name, Net: "unixgram"})
 	if err == nil {
+		_ = c.SetWriteDeadline(time.Now().Add(notifyPatience))
 		_, err = c.Write([]byte(text))
 		_ = c.Close()
 	}
@@ -74,6 +78,7 @@ func Reporting(run func(*cobra.Command, []string) error) func(*cobra.Command, []
 		OutliveTerminal()
 		err := run(c, args)
 		if err != nil {
+			ShowStatus(err.Error())
 			NotifyParent("", err)
 		}
 		return err

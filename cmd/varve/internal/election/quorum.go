@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/resolve"
 )
@@ -23,7 +24,7 @@ type Quorum struct {
 func QuorumOf(f *conf.File, section string, id int, listen string) (Quorum, error) {
 	voters, err := conf.ParseVoters(f.Cluster.Voters)
 	if err != nil {
-		return Quorum{}, fmt.Errorf("cluster.voters: %w", err)
+		return Quorum{}, daemon.Refuse(fmt.Errorf("cluster.voters: %w", err))
 	}
 	q := Quorum{ID: uint64(id), Listen: listen, Voters: voters}
 	if len(voters) == 0 {
@@ -32,12 +33,13 @@ func QuorumOf(f *conf.File, section string, id int, listen string) (Quorum, erro
 	}
 	if q.ID == 0 {
 		if q.ID, err = ownVoter(voters); err != nil {
-			return q, fmt.Errorf("%w; set %s.id", err, section)
+			return q, fmt.Errorf("%w; set %s.id", err, section) // no refusal: an address or a name server may be late
 		}
 	}
 	own, ok := voters[q.ID]
 	if !ok {
-		return q, fmt.Errorf("%s.id is %d, which is not in cluster.voters %s", section, q.ID, strings.Join(f.Cluster.Voters, ", "))
+		return q, daemon.Refuse(fmt.Errorf("%s.id is %d, which is not in cluster.voters %s",
+			section, q.ID, strings.Join(f.Cluster.Voters, ", ")))
 	}
 	if q.Listen == "" {
 		_, port, err := net.SplitHostPort(own)

@@ -30,23 +30,26 @@ and demote at the source. See docs/operating/mirrors.md.`}
 func runCommand() *cobra.Command {
 	const long = `This is the service varve-mirror. It needs the cluster key, and no mount. If it runs on several hosts, one of them
 works on a mirror at a time.`
-	return dirCommand("run", "pull and verify all mirrors of the cluster when they are due", long, cobra.NoArgs, func(c *call) error {
-		daemon.OutliveTerminal()
+	cmd := dirCommand("run", "pull and verify all mirrors of the cluster when they are due", long, cobra.NoArgs, func(c *call) error {
 		f, err := c.settings.LoadTool(c.cmd, "")
 		if err != nil {
-			return err
+			return daemon.Refuse(err)
 		}
 		cfg, err := c.withKey(f)
 		if err != nil {
-			return err
+			return daemon.Refuse(err)
 		}
 		cfg.Log = output.Logger(f.Cluster.Log)
+		daemon.ShowWaiting("waits for a master")
 		if err := c.connect(cfg); err != nil {
 			return err
 		}
 		cfg.Log.Info("the service of mirrors is ready", "cluster", c.Client.Cluster())
+		daemon.ShowStatus("serves")
 		return c.Serve(c.ctx, cfg.Log)
 	})
+	cmd.RunE = daemon.Reporting(cmd.RunE)
+	return cmd
 }
 
 func syncCommand() *cobra.Command {

@@ -45,14 +45,20 @@ func makeSecret(name string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
+// absent is the message for a file that is not there.
+type absent string
+
+func (text absent) Error() string { return string(text) }
+func (absent) Unwrap() error      { return fs.ErrNotExist }
+
 // ToolKeys reads the cluster keys for a tool. Without any it has no cluster at all: perhaps a 'varve up' was meant that
 // has ended.
 func ToolKeys(name string) (*auth.Keyring, error) {
 	keys, err := keyfile.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no cluster key file %s: run this command on a server of the cluster "+
+		return nil, absent(fmt.Sprintf("there is no cluster key file %s: run this command on a server of the cluster "+
 			"(a client should not get the key, which allows everything), "+
-			"or start 'varve up' if you are trying Varve on this host", name)
+			"or start 'varve up' if you are trying Varve on this host", name))
 	}
 	return keys, err
 }

@@ -36,13 +36,25 @@ func Add(c *cobra.Command, parts ...string) *Flags {
 }
 
 // Load gives the configuration: defaults, file, environment, flags.
-func (s *Flags) Load(c *cobra.Command) (*conf.File, error) {
+func (s *Flags) Load(c *cobra.Command) (*conf.File, error) { return s.load(c, os.Environ()) }
+
+// LoadAs is Load for another process, from its parsed command line and its environment. parts are the sections whose
+// settings that command has as flags.
+func LoadAs(c *cobra.Command, environ []string, parts ...string) (*conf.File, error) {
+	s := &Flags{parts: parts}
+	if flag := c.Flags().Lookup("config"); flag != nil {
+		s.file = flag.Value.String()
+	}
+	return s.load(c, environ)
+}
+
+func (s *Flags) load(c *cobra.Command, environ []string) (*conf.File, error) {
 	var f *conf.File
 	var err error
 	if s.file != "" {
-		f, err = conf.Load(s.file, os.Environ())
+		f, err = conf.Load(s.file, environ)
 	} else {
-		f, err = conf.LoadSystem(os.Environ())
+		f, err = conf.LoadSystem(environ)
 	}
 	if err != nil {
 		return nil, err

@@ -30,8 +30,8 @@ func ReadToken(name string) (*web.Token, error) {
 	text, err := conf.ReadText(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf(
-			"%s: there is no %s; copy it from another master, or make it with 'varve init --http-token'", setting, name)
+		return nil, absent(fmt.Sprintf(
+			"%s: there is no %s; copy it from another master, or make it with 'varve init --http-token'", setting, name))
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("%s: %w; give the file to the master's group: chgrp varve %s && chmod g+r %s",
 			setting, err, name, name)

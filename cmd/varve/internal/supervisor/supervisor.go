@@ -3,7 +3,9 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -33,7 +35,7 @@ func Run(ctx context.Context, f *conf.File, q election.Quorum, keys *auth.Keyrin
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &launcher{f: f, ready: make(chan error, 1)}
-	cfg := guard.Config{Log: log, Command: s.command, Started: s.started}
+	cfg := guard.Config{Log: log, Command: s.command, Started: s.started, Final: daemon.ExitRefused}
 	if len(f.Master.VIP) > 0 {
 		set := metrics.NewSet()
 		agent, err := openVIP(f, log, set)
@@ -64,8 +66,16 @@ func Run(ctx context.Context, f *conf.File, q election.Quorum, keys *auth.Keyrin
 	err := guard.Run(ctx, cfg)
 	cancel()
 	once.Wait()
-	if failed != nil {
-		return failed
+	if guard.EndedWith(err, daemon.ExitRefused) {
+		return daemon.Refusal{Err: cmp.Or(failed, errors.New("the master cannot go on, and has logged why"))}
+	}
+	return cmp.Or(failed, err)
+}
+
+// Check returns the error that the settings would cause at the start of the child.
+func Check(f *conf.File) (err error) {
+	if f.Master.User != "" {
+		_, err = credential(f.Master.User)
 	}
 	return err
 }

@@ -1,0 +1,64 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+)
+
+// ExitRefused is the exit status of a daemon that only the operator can help: EX_CONFIG of sysexits(3). The units name
+// it in RestartPreventExitStatus, and the supervisor does not restart a master that ends with it.
+const ExitRefused = 78
+
+// Refusal is an error for which a daemon exits with ExitRefused.
+type Refusal struct{ Err error }
+
+func (r Refusal) Error() string { return r.Err.Error() }
+func (r Refusal) Unwrap() error { return r.Err }
+
+// Refuse makes a Refusal of an error in the settings, unless it is nil or about a file that is missing or cannot be read:
+// that file system may be mounted late.
+func Refuse(err error) error {
+	var unread *fs.PathError
+	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.As(err, &unread) {
+		return err
+	}
+	return Refusal{err}
+}
+
+// Announce reports to the parent and to the service manager that this server has started. Until stop is called it keeps
+// the line of 'systemctl status' equal to what state returns.
+func Announce(monitor string, state func() string) (stop func()) {
+	NotifyParent(monitor, nil)
+	if os.Getenv("NOTIFY_SOCKET") == "" {
+		return func() {}
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for shown := ""; ctx.Err() == nil; time.Sleep(time.Second) {
+			if now := state(); now != shown && ctx.Err() == nil && notifySystemd("READY=1\n"+statusLine(now)) == nil {
+				shown = now
+			}
+		}
+	}()
+	return stop
+}
+
+// ShowStatus sets the line of 'systemctl status'.
+func ShowStatus(text string) {
+	_ = notifySystemd(statusLine(text)) // the log has the same
+}
+
+// ShowWaiting is ShowStatus for a server that waits for what may never come. Its start counts as done.
+func ShowWaiting(text string) {
+	_ = notifySystemd("READY=1\n" + statusLine(text))
+}
+
+// statusLine is an assignment that systemd accepts: one line of UTF-8, in a datagram of at most 4 KiB.
+func statusLine(text string) string {
+	text = strings.ReplaceAll(text, "\n", "; ")
+	return "STATUS=" + strings.ToValidUTF8(text[:min(len(text), 1000)], "?")
+}
