@@ -123,6 +123,7 @@ var rooms = map[string][]string{
 	"internal/permit":          {"inode", "status", "wire", "internal/access"},
 	"internal/units":           {},
 	"internal/series":          {},
+	"internal/logqueue":        {},
 	"internal/reconnect":       {"inode", "status", "wire"},
 	"internal/revoke":          {"inode", "wire", "client/caps", "client/writeback"},
 	"internal/dircache":        {"inode", "wire", "client/caps", "client/lru"},
@@ -178,7 +179,7 @@ var rooms = map[string][]string{
 	"internal/moosefs":          {"inode", "status"},
 	"internal/moosefs/transfer": {"chunk", "inode", "status", "wire", "admin", "client", "master/state", "internal/mirror/...", "internal/moosefs/..."},
 
-	"csi/cmd/varve-csi":    {"conf", "internal/keyfile", "csi/internal/..."},
+	"csi/cmd/varve-csi":    {"conf", "internal/keyfile", "internal/logqueue", "csi/internal/..."},
 	"csi/internal/driver":  {"status", "csi/internal/volume", "csi/internal/store", "csi/internal/node"},
 	"csi/internal/store":   {"inode", "status", "wire", "admin", "client", "client/fsys", "internal/keyfile", "csi/internal/volume"},
 	"csi/internal/node":    {"status", "csi/internal/volume", "csi/internal/mounter"},

@@ -17,7 +17,6 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/discovery"
 	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/offline"
-	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
@@ -36,10 +35,7 @@ func chunkdCommand() *cobra.Command {
 	keyFile := c.Flags().String("key-file", "", "file with the cluster key (default: cluster.key-file of the configuration)")
 	check := c.Flags().String("check", "", "check the store in this directory or on this device and exit; the chunkserver must not run, nothing is changed")
 	asJSON := c.Flags().Bool("json", false, "with --check: print JSON")
-	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
-		if *check != "" {
-			return offline.CheckStore(c.OutOrStdout(), *check, *asJSON)
-		}
+	serve := daemon.Serving(func(c *cobra.Command, _ []string) error {
 		load := func() (*conf.File, error) {
 			f, err := s.Load(c)
 			if err != nil {
@@ -51,6 +47,12 @@ func chunkdCommand() *cobra.Command {
 		reloads := daemon.Reloads(c.Context())
 		return awaitDisks(c.Context(), load, reloads, func(f *conf.File) error { return runChunkd(c, f, load, reloads) })
 	})
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *check != "" {
+			return offline.CheckStore(c.OutOrStdout(), *check, *asJSON)
+		}
+		return serve(c, args)
+	}
 	return c
 }
 
@@ -94,7 +96,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 	}
 	keys := cfg.Keys
 	set := metrics.NewSet()
-	log := output.Logger(f.Cluster.Log)
+	log := daemon.Logger(f.Cluster.Log)
 	go keyfile.Watch(c.Context(), keys, log)
 	var server *chunkd.Server
 	started := make(chan struct{})

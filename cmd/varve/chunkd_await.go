@@ -7,7 +7,6 @@ import (
 
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
-	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/conf"
 )
 
@@ -28,7 +27,7 @@ func awaitDisks(
 		err = run(f)
 	}
 	for pause := firstDiskPause; lacksDisks(err) && f.Chunkd.AwaitDisks; pause = min(2*pause, longestDiskPause) {
-		log := output.Logger(f.Cluster.Log)
+		log := daemon.Logger(f.Cluster.Log)
 		log.Error("the chunkserver waits for a disk; if it is retired: systemctl disable --now varve-chunkd",
 			"err", err, "next try in", pause)
 		daemon.ShowWaiting("waits for a disk: " + err.Error())

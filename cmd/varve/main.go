@@ -11,6 +11,7 @@ import (
 	"crypto/fips140"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -40,15 +41,15 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/ssdlogs"
 	"github.com/varvefs/varve/cmd/varve/internal/trash"
 	"github.com/varvefs/varve/cmd/varve/internal/up"
+	"github.com/varvefs/varve/internal/logqueue"
 )
 
 func main() {
 	if parent.IsWorker() {
 		if err := mount.Work(version); err != nil {
-			fmt.Fprintln(os.Stderr, "varve:", err)
-			os.Exit(1)
+			exit(1, "varve: "+err.Error())
 		}
-		return
+		exit(0, "")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	name := filepath.Base(os.Args[0])
@@ -57,19 +58,26 @@ func main() {
 	}
 	err := run(ctx, rootFor(name), os.Args[1:])
 	if errors.As(err, &daemon.Refusal{}) { // signals stay caught: a supervisor that stops this process needs the status
-		fmt.Fprintln(os.Stderr, "varve:", output.Message(err))
-		os.Exit(daemon.ExitRefused)
+		exit(daemon.ExitRefused, "varve: "+output.Message(err))
 	}
 	stop()
-	if code := moosefs.ExitCode(0); errors.As(err, &code) {
-		os.Exit(int(code))
+	switch code := moosefs.ExitCode(0); {
+	case err == nil || errors.As(err, &code):
+		exit(int(code), "")
+	case errors.Is(err, moosefs.ErrReported):
+		exit(mount.ExitStatus(err), "")
+	default:
+		exit(mount.ExitStatus(err), speaker(name)+": "+output.Message(err))
 	}
-	if err != nil {
-		if !errors.Is(err, moosefs.ErrReported) {
-			fmt.Fprintln(os.Stderr, speaker(name)+":", output.Message(err))
-		}
-		os.Exit(mount.ExitStatus(err))
+}
+
+// exit ends the process after the lines of its log and a last message, if there is one.
+func exit(status int, message string) {
+	if message != "" {
+		logqueue.Print(slog.LevelError, message)
 	}
+	logqueue.Flush(logqueue.Patience)
+	os.Exit(status)
 }
 
 // speaker is who says what is wrong: scripts know the tools of MooseFS by their names.

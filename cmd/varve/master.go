@@ -17,7 +17,6 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/offline"
 	"github.com/varvefs/varve/cmd/varve/internal/operator"
-	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/cmd/varve/internal/supervisor"
 	"github.com/varvefs/varve/conf"
@@ -42,7 +41,7 @@ func masterCommand() *cobra.Command {
 	}
 	s := settings.Add(c, "master", "cluster")
 	c.AddCommand(operator.HandoverCommand(), operator.AddVoterCommand(), operator.RemoveVoterCommand(), offline.RecoverCommand(), offline.VerifyCommand())
-	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
+	c.RunE = daemon.Serving(func(c *cobra.Command, _ []string) error {
 		f, err := s.Load(c)
 		if err != nil {
 			return daemon.Refuse(err)
@@ -64,11 +63,11 @@ func checkVoterDir(f *conf.File, dir, state string) error {
 		return err
 	}
 	if at := points.Unmounted(dir); at != "" {
-		output.Logger(f.Cluster.Log).Error("the directory has files, but lies below a mount point of /etc/fstab that is not mounted; "+
+		daemon.Logger(f.Cluster.Log).Error("the directory has files, but lies below a mount point of /etc/fstab that is not mounted; "+
 			"stop this process and mount it, or remove that line", "dir", dir, "mount point", at)
 	}
 	if err := points.Note(dir); err != nil {
-		output.Logger(f.Cluster.Log).Warn("the mount point of the directory is not noted; see the settings master.state "+
+		daemon.Logger(f.Cluster.Log).Warn("the mount point of the directory is not noted; see the settings master.state "+
 			"and metalogger.state", "dir", dir, "err", err)
 	}
 	return nil
@@ -228,7 +227,7 @@ func nameOr(configured string) (string, error) {
 
 // masterLog begins a master's log, with the settings that may not mean what they seem to.
 func masterLog(f *conf.File) *slog.Logger {
-	log := output.Logger(f.Cluster.Log)
+	log := daemon.Logger(f.Cluster.Log)
 	moment.LogMinutes(log, "master.trash-time", f.Master.TrashTime)
 	moment.LogMinutes(log, "master.trash-time-max", f.Master.TrashTimeMax)
 	return log

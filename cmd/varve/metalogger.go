@@ -11,7 +11,6 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/election"
 	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/cmd/varve/internal/monitor"
-	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
@@ -29,7 +28,7 @@ func metaloggerCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 	s := settings.Add(c, "metalogger", "cluster")
-	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
+	c.RunE = daemon.Serving(func(c *cobra.Command, _ []string) error {
 		f, err := s.Load(c)
 		if err != nil {
 			return daemon.Refuse(err)
@@ -65,7 +64,7 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 	keys, name, q := v.keys, v.name, v.quorum
 	daemon.KeepMemory(c.Context(), nil)
 	set := metrics.NewSet()
-	log := output.Logger(f.Cluster.Log)
+	log := daemon.Logger(f.Cluster.Log)
 	moment.LogMinutes(log, "metalogger.keep", f.Metalog.Keep)
 	go keyfile.Watch(c.Context(), keys, log)
 	m, err := metalog.Start(metalog.Config{

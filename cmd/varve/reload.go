@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
-	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/conf"
 )
 
@@ -37,7 +36,7 @@ func finishReload(answer daemon.Reload, refused error, log *slog.Logger) {
 // answerReloads has a master or metalogger that runs with the settings f say at each reload which of them have changed.
 // What MooseFS reloads is in the changelog here, and key files are followed anyway.
 func answerReloads(c *cobra.Command, f *conf.File, load func(*cobra.Command) (*conf.File, error)) {
-	log := output.Logger(f.Cluster.Log)
+	log := daemon.Logger(f.Cluster.Log)
 	requests := daemon.Reloads(c.Context())
 	go func() {
 		for answer := range requests {

@@ -20,21 +20,26 @@ import (
 	"github.com/varvefs/varve/csi/internal/store"
 	"github.com/varvefs/varve/csi/internal/volume"
 	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/logqueue"
 )
 
 var version = "dev" // set by the linker
 
 func main() {
-	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+	log := logqueue.Logger(slog.LevelInfo)
 	root := &cobra.Command{
-		Use: "varve-csi", Short: "Varve's volumes for Kubernetes", Version: version, SilenceUsage: true,
+		Use: "varve-csi", Short: "Varve's volumes for Kubernetes", Version: version, SilenceUsage: true, SilenceErrors: true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
-	root.SetErrPrefix("varve-csi:")
 	root.AddCommand(controllerCommand(log), nodeCommand(log), mounterCommand(log))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	if root.ExecuteContext(ctx) != nil {
+	err := root.ExecuteContext(ctx)
+	if err != nil {
+		logqueue.Print(slog.LevelError, "varve-csi: "+err.Error())
+	}
+	logqueue.Flush(logqueue.Patience)
+	if err != nil {
 		os.Exit(1)
 	}
 }
@@ -61,7 +66,7 @@ func stateFlag(c *cobra.Command) *string {
 
 func controllerCommand(log *slog.Logger) *cobra.Command {
 	c := &cobra.Command{Use: "controller", Short: "make and delete volumes and snapshots", Args: cobra.NoArgs}
-	warnings := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	warnings := logqueue.Logger(slog.LevelWarn)
 	cfg := store.Config{Version: version, Log: warnings}
 	s := serverFlags(c, &cfg.Masters, log)
 	c.Flags().StringVar(&cfg.KeyFile, "key-file", "/etc/varve/cluster.key", "`file` with the cluster key")

@@ -16,11 +16,15 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/internal/logqueue"
 )
 
 // ReadyEnv names the pipe on which a child process notifies its parent that it is
 // ready ("ready" and what it wants to say) or why it is not ("error").
 const ReadyEnv = "VARVE_READY_FD"
+
+// readyPatience is how long the log may take to show what has led up to the report.
+const readyPatience = 500 * time.Millisecond
 
 // NotifyParent reports that this process is ready, or err. Without a waiting
 // parent it does nothing.
@@ -30,6 +34,7 @@ func NotifyParent(text string, err error) {
 		return
 	}
 	_ = os.Unsetenv(ReadyEnv)
+	logqueue.Flush(readyPatience)
 	f := os.NewFile(uintptr(fd), "ready")
 	if err != nil {
 		fmt.Fprintf(f, "error %s\n", strings.ReplaceAll(err.Error(), "\n", "; "))
@@ -78,7 +83,6 @@ func Reporting(run func(*cobra.Command, []string) error) func(*cobra.Command, []
 		OutliveTerminal()
 		err := run(c, args)
 		if err != nil {
-			ShowStatus(err.Error())
 			NotifyParent("", err)
 		}
 		return err

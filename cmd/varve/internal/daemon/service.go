@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 )
 
 // ExitRefused is the exit status of a daemon that only the operator can help: EX_CONFIG of sysexits(3). The units name
@@ -27,6 +29,22 @@ func Refuse(err error) error {
 		return err
 	}
 	return Refusal{err}
+}
+
+// ErrChildRefused is the Refusal of a supervisor whose child has given the reason, in the log and to the service manager.
+var ErrChildRefused = Refusal{errors.New("the master cannot go on, and has logged why")}
+
+// Serving is Reporting for a server. The service manager learns why it failed, too, and not even that message waits for
+// the log.
+func Serving(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
+	return Reporting(func(c *cobra.Command, args []string) error {
+		Logger("")
+		err := run(c, args)
+		if err != nil && !errors.Is(err, ErrChildRefused) {
+			ShowStatus(err.Error())
+		}
+		return err
+	})
 }
 
 // Announce reports to the parent and to the service manager that this server has started. Until stop is called it keeps

@@ -39,7 +39,7 @@ works on a mirror at a time.`
 		if err != nil {
 			return daemon.Refuse(err)
 		}
-		cfg.Log = output.Logger(f.Cluster.Log)
+		cfg.Log = daemon.Logger(f.Cluster.Log)
 		daemon.ShowWaiting("waits for a master")
 		if err := c.connect(cfg); err != nil {
 			return err
@@ -48,7 +48,7 @@ works on a mirror at a time.`
 		daemon.ShowStatus("serves")
 		return c.Serve(c.ctx, cfg.Log)
 	})
-	cmd.RunE = daemon.Reporting(cmd.RunE)
+	cmd.RunE = daemon.Serving(cmd.RunE)
 	return cmd
 }
 

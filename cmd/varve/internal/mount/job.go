@@ -108,8 +108,10 @@ func parseJob(text string) (*job, error) {
 
 // openLog makes a log that follows a rotation at each SIGHUP.
 func (j *job) openLog(ctx context.Context) (log *slog.Logger, flush func(), err error) {
-	err = logTo(j.LogFile)
-	log, flush = daemon.WithSystemLog(output.Logger(j.Cluster.Log), slog.String("mount", j.Dir))
+	if !parent.IsWorker() { // a worker has its parent's, and does not wait for the file's disk
+		err = logTo(j.LogFile)
+	}
+	log, flush = daemon.WithSystemLog(daemon.Logger(j.Cluster.Log), slog.String("mount", j.Dir))
 	daemon.OnHangup(ctx, func() {
 		if err := logTo(j.LogFile); err != nil {
 			log.Error("the log stays where it was", "err", err)

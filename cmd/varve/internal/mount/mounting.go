@@ -304,7 +304,7 @@ func logTo(name string) error {
 	if err != nil {
 		return fmt.Errorf("open the log: %w", err)
 	}
-	if os.Stderr.Name() != name {
+	if os.Stderr.Name() != name && !parent.IsWorker() {
 		os.Stderr = f
 		return nil
 	}

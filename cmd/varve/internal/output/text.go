@@ -21,7 +21,7 @@ func Capital(text string) string {
 	return string(unicode.ToUpper(r)) + text[n:]
 }
 
-// Logger writes structured lines to standard error.
+// Logger writes structured lines to standard error, and waits for each. Long-running processes use daemon.Logger.
 func Logger(level string) *slog.Logger {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(level)); err != nil {

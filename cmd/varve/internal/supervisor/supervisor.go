@@ -5,7 +5,6 @@ package supervisor
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -20,7 +19,6 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/accounts"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/election"
-	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
@@ -31,7 +29,7 @@ import (
 
 // Run runs this very command again as a child and watches over it.
 func Run(ctx context.Context, f *conf.File, q election.Quorum, keys *auth.Keyring) error {
-	log := output.Logger(f.Cluster.Log).With("process", "supervisor")
+	log := daemon.Logger(f.Cluster.Log).With("process", "supervisor")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &launcher{f: f, ready: make(chan error, 1)}
@@ -67,7 +65,10 @@ func Run(ctx context.Context, f *conf.File, q election.Quorum, keys *auth.Keyrin
 	cancel()
 	once.Wait()
 	if guard.EndedWith(err, daemon.ExitRefused) {
-		return daemon.Refusal{Err: cmp.Or(failed, errors.New("the master cannot go on, and has logged why"))}
+		if failed == nil {
+			return daemon.ErrChildRefused
+		}
+		return daemon.Refusal{Err: failed}
 	}
 	return cmp.Or(failed, err)
 }
