@@ -92,8 +92,10 @@ type Client struct {
 	kernelInDoubt atomic.Bool                // it has yet to forget what a crashed process has told it
 	suspending    atomic.Bool
 
-	closeErr  atomic.Pointer[error] // the first failure of a write during Close
-	lostFiles atomic.Int64
+	closeErr   atomic.Pointer[error] // the first failure of a write during Close
+	lostFiles  atomic.Int64
+	lossReport lossReport
+	endsSoon   atomic.Bool // see StopDeferring
 
 	runMu sync.Mutex
 	wg    sync.WaitGroup // all goroutines
@@ -308,6 +310,7 @@ func (c *Client) Close(ctx context.Context) error {
 		return c.identity.close()
 	}
 	times, stop := context.WithTimeout(ctx, deliverPatience)
+	c.sendLossReport(times)
 	c.sendAtimes(times)
 	stop()
 	c.releaseAll()

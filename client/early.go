@@ -94,7 +94,7 @@ func (e *early) close(clean bool) {
 
 // ready says whether another change can be made early.
 func (e *early) ready() bool {
-	if _, changing := e.c.policy.rule(); changing || e.c.cfg.disabled.Has(optim.Async) {
+	if _, changing := e.c.policy.rule(); changing || e.c.cfg.disabled.Has(optim.Async) || !e.c.Defers() {
 		return false
 	}
 	e.mu.Lock()

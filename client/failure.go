@@ -53,6 +53,7 @@ func (f *File) Fail(err error) {
 func (n *node) keepFailure(err error, later lossState) {
 	n.loss.seq, n.loss.err = n.loss.seq+1, err
 	n.raiseLoss(later)
+	n.c.reportLoss(n.ino)
 	for f := n.files.first; f != nil; f = f.fence.next {
 		f.cursor.toWrite, f.cursor.toRead = false, false
 		f.save()

@@ -202,6 +202,7 @@ func (n *node) logLoss() {
 	if open || !gone(err) {
 		c.log.Error("the last writes to a file may have been lost in a crash of the mount",
 			"path", name, "inode", uint64(n.ino), "open", open)
+		c.reportLoss(n.ino)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -52,6 +52,15 @@ func (c *Client) fillMarks(marks *saved.Marks) error {
 	return errors.Join(err, marks.Publish())
 }
 
+// keepMarks lets the marks count after a reboot, too.
+func (c *Client) keepMarks() {
+	if marks := c.marks.Load(); marks != nil {
+		if err := marks.Keep(); err != nil {
+			c.log.Warn("after a reboot the next mount may not name files with lost writes", "err", err)
+		}
+	}
+}
+
 // setMark says whether the next mount would have to report a loss. mu is held, or the node is being evicted.
 func (n *node) setMark(on bool) {
 	switch marks := n.c.marks.Load(); {
@@ -101,5 +110,8 @@ func (c *Client) nameLosses() {
 			c.lostFiles.Add(1)
 		}
 		c.log.Error("the mount ends, and the last writes to a file may have been lost", "path", name, "inode", uint64(n.ino))
+		if unlogged {
+			c.reportLoss(n.ino)
+		}
 	}
 }

@@ -108,7 +108,7 @@ func (f *fileSystem) writeStoresByName(ctx context.Context, name state.EntryName
 
 // flushFile is what close(2) does for the writes of a file.
 func (f *fileSystem) flushFile(ctx context.Context, h *handle) error {
-	if f.syncing.onClose && time.Since(h.opened) >= f.syncing.minOpen {
+	if !f.client.Defers() || f.syncing.onClose && time.Since(h.opened) >= f.syncing.minOpen {
 		return h.file.FlushDurable(ctx)
 	}
 	return h.file.Flush(ctx)

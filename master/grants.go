@@ -19,7 +19,7 @@ import (
 type grantHost struct{ host }
 
 func (h grantHost) State() *state.State                { return h.l.st }
-func (h grantHost) Recovery() grants.Recovery          { return h.l.chunks.Recovery }
+func (h grantHost) Recovery() grants.Recovery          { return namingRecovery{h.l.chunks.Recovery, h.l} }
 func (h grantHost) Nanos() int64                       { return h.l.nanos() }
 func (h grantHost) BehindBarrier(ino inode.Ino) bool   { return h.l.barriers.Behind(ino) }
 func (h grantHost) MayHaveSwitched(dir inode.Ino) bool { return mayHaveSwitched(h.l.st, dir) }

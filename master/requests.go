@@ -189,6 +189,9 @@ var questions = map[string]*row{
 	wire.AskGetGoal:   {handler: askLater((*loop).askGetGoal), allow: inspects, confined: confine.OfTree},
 	wire.AskCount:     {handler: question((*loop).askCount), allow: inspects, confined: confine.OfTree},
 	wire.AskPaths:     {handler: askFor((*loop).askPaths), allow: inspects, confined: confine.OfPaths},
+	wire.AskLostWrites: {
+		handler: askFor((*loop).askLostWrites), allow: mounts | readOnly | inGrace, confined: confine.Filtered,
+	},
 	wire.AskSustained: {handler: askFor((*loop).askSustained), allow: inspects, confined: confine.OfMount},
 	wire.AskSetGoal:   {handler: question((*loop).askSet), allow: modifies, confined: confine.OfTree},
 	wire.AskSet:       {handler: question((*loop).askSet), allow: modifies, confined: confine.OfTree},

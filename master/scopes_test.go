@@ -195,6 +195,7 @@ var testedElsewhere = map[string]func(*testing.T){
 	"*wire.Revalidate":  TestOutsideInodesArePassedOver,
 	"*wire.Release":     TestOutsideInodesArePassedOver,
 	wire.AskSustained:   TestListsEndAtTheRoot,
+	wire.AskLostWrites:  TestLostWritesOfOthers,
 	wire.AskClasses:     TestListsEndAtTheRoot,
 	wire.AskUsage:       TestListsEndAtTheRoot,
 	wire.AskListQuotas:  TestListsEndAtTheRoot,

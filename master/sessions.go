@@ -84,7 +84,8 @@ type session struct {
 	unreserved uint64 // bytes that it may accept without a reservation, as it was last told
 	small      chunks.SmallFiles
 
-	named time.Time // when the log last named it for being slow
+	named      time.Time // when the log last named it for being slow
+	filesNamed bool      // an event has named the files that it was writing when it went away
 }
 
 // gone tells whether the session can no longer be asked for anything.
@@ -256,6 +257,7 @@ func (l *loop) releaseStale(s *session) {
 // attach ties a session to the connection of q.
 func (l *loop) attach(s *session, q *request) {
 	s.conn, s.state, s.seen, s.peer = q.conn, sessionAttached, l.now, q.conn
+	s.filesNamed = false
 	_, s.addr = q.conn.Peer()
 	s.key, _ = q.conn.Credential()
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")

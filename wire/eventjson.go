@@ -1,9 +1,24 @@
 package wire
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/varvefs/varve/inode"
+)
 
 // AskEvents lists the log of events: EventsArgs; EventList. Every master answers from its own copy of the log.
 const AskEvents = "events"
+
+// AskLostWrites is a mount's report of files that have lost writes, for the log of events: LostWritesArgs; no answer.
+const AskLostWrites = "lostwrites"
+
+// LostWritesArgs lists up to MaxLostWrites files.
+type LostWritesArgs struct {
+	Inos []inode.Ino `json:"inos"`
+}
+
+// MaxLostWrites bounds the files of one report.
+const MaxLostWrites = 10000
 
 // EventKind says what has happened. Its first word is its topic, as "disk" in "disk-failed". Later versions may have
 // further kinds.
@@ -55,6 +70,9 @@ const (
 	EventTrashEvicted  EventKind = "trash-evicted" // its ID is the cause: space, quota or memory
 	EventSessionEnded  EventKind = "session-ended"
 
+	EventFilesLostWrites EventKind = "files-lost-writes" // a mount reports that; the text has their paths
+	EventFilesUnsynced   EventKind = "files-unsynced"    // a mount that was writing them is gone
+
 	EventSnapCreated  EventKind = "snapshot-created" // by hand; these are about a directory
 	EventSnapRemoved  EventKind = "snapshot-removed" // by hand
 	EventSnapHeld     EventKind = "snapshot-held"
@@ -93,6 +111,7 @@ func EventKinds() []EventKind {
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventTLSChanged, EventKeyChanged,
 		EventLimitsChanged, EventLabelsChanged, EventQuotaChanged, EventTrashEvicted, EventSessionEnded,
+		EventFilesLostWrites, EventFilesUnsynced,
 		EventSnapCreated, EventSnapRemoved, EventSnapHeld, EventSnapReleased, EventSnapPolicy, EventSnapFailed,
 		EventMirrorAdded, EventMirrorChanged, EventMirrorFailed, EventMirrorVerified, EventMirrorSetBack, EventMirrorPromoted,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,

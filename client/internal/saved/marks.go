@@ -20,7 +20,8 @@ import (
 
 const (
 	marksPrefix = "unsynced-"
-	marksStep   = 64 << 10 // bytes by which the file grows
+	keptPrefix  = marksPrefix + "kept-" // in place of the boot: see Keep
+	marksStep   = 64 << 10              // bytes by which the file grows
 	markSize    = 8
 )
 
@@ -56,21 +57,35 @@ func NewMarks(dir, cluster, mountpoint string, state *os.File) (*Marks, error) {
 	return m, nil
 }
 
-// Earlier returns the marks of the mounts that have ended on the same directory. Those of another boot do not count:
-// their pages may be of any age.
+// kept is the name that Keep gives to a list of this boot, or the beginning of such names.
+func (m *Marks) kept(name string) string { return keptPrefix + strings.TrimPrefix(name, m.boot) }
+
+// Keep gives the published list a second name, under which it counts after a reboot, too. That is right when the
+// process or the host is about to end in order: then the disk gets the last state of the list.
+func (m *Marks) Keep() error {
+	err := os.Link(filepath.Join(m.dir, m.name), filepath.Join(m.dir, m.kept(m.name)))
+	if errors.Is(err, os.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// Earlier returns the marks of the mounts that have ended on the same directory. Those of another boot count only
+// after Keep: else their pages may be of any age.
 func (m *Marks) Earlier() (list []inode.Ino, _ error) {
 	entries, errs := os.ReadDir(m.dir)
 	for _, e := range entries {
 		switch name := e.Name(); {
 		case name == m.name: // the State has the marks of a predecessor
-		case strings.HasPrefix(name, m.point):
+		case strings.HasPrefix(name, m.point), strings.HasPrefix(name, m.kept(m.point)):
 			marks, err := readMarks(filepath.Join(m.dir, name))
 			if err == nil {
 				list, m.obsolete = append(list, marks...), append(m.obsolete, name)
 			} else if !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, os.ErrNotExist) {
 				errs = errors.Join(errs, err)
 			}
-		case strings.HasPrefix(name, marksPrefix) && !strings.HasPrefix(name, m.boot):
+		case strings.HasPrefix(name, marksPrefix) && !strings.HasPrefix(name, m.boot) &&
+			!strings.HasPrefix(name, keptPrefix):
 			m.obsolete = append(m.obsolete, name)
 		}
 	}
@@ -148,7 +163,10 @@ func (m *Marks) Close() (err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.free)*markSize == len(m.mapped)*marksStep {
+		_ = os.Remove(filepath.Join(m.dir, m.kept(m.name))) // there may be none
 		err = os.Remove(filepath.Join(m.dir, m.name))
+	} else {
+		err = m.Keep()
 	}
 	for _, mem := range m.mapped {
 		err = errors.Join(err, unix.Munmap(mem))

@@ -30,7 +30,7 @@ const events = (args, rest, within) => answered(ask("events", args), (list) => [
 ]);
 
 const colours = {
-  "server-lost": "bad", "disk-failed": "bad", "disk-missing": "bad", "disk-set-back": "bad", "server-ssd-lost": "bad", "master-failover": "warning", "server-back": "good", "disk-back": "good", "drain-ended": "good",
+  "server-lost": "bad", "disk-failed": "bad", "disk-missing": "bad", "disk-set-back": "bad", "server-ssd-lost": "bad", "files-lost-writes": "bad", "files-unsynced": "warning", "master-failover": "warning", "server-back": "good", "disk-back": "good", "drain-ended": "good",
 };
 
 const details = (e) => [e.text, e.omitted > 0 && `flapping, events left out: ${count(e.omitted)}`].filter(Boolean).join("; ");
