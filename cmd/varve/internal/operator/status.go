@@ -27,15 +27,31 @@ import (
 
 // StatusCommand is 'varve status'.
 func StatusCommand() *cobra.Command {
-	var asJSON, leader, watch bool
+	var asJSON, leader, watch, wait bool
+	var timeout time.Duration
 	c := &cobra.Command{Use: "status", Short: "show the cluster: masters, servers, disks, chunks, mounts", Args: cobra.NoArgs}
 	c.Long = "Show the cluster: first its problems, each with its remedy, then masters, chunkservers, disks, mounts and chunks.\n" +
-		"The exit code is 1 when no master answers or none leads, and 0 otherwise, also with problems."
+		"The exit code is 1 when no master answers or none leads, and 0 otherwise, also with problems.\n\n" +
+		"With --wait, wait until any one machine may go down without loss of service or data, and exit with 0. The exit\n" +
+		"code is 1 when the time is over, and at once where waiting cannot help, as with a single master. Files with the\n" +
+		"goal 1 do not hold it up."
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.Flags().BoolVar(&leader, "leader", false, "print only the process number of the master that leads")
 	c.Flags().BoolVar(&watch, "watch", false, "show it anew every two seconds, until q is pressed")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until any one machine may go down, and print what that waits for")
+	c.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "with --wait: give up after this time; 0: never")
 	s := settings.Add(c, "cluster")
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		switch {
+		case wait && (asJSON || leader || watch):
+			return errors.New("--wait goes with none of --json, --leader and --watch")
+		case wait && timeout != 0 && timeout <= settleTime+time.Second:
+			return fmt.Errorf("--timeout must be 0 or more than %v, which the check takes", settleTime+time.Second)
+		case wait:
+			return waitStatus(c, s, timeout)
+		case c.Flags().Changed("timeout"):
+			return errors.New("--timeout needs --wait")
+		}
 		if watch {
 			if asJSON || leader {
 				return errors.New("--watch goes with neither --json nor --leader")
