@@ -162,7 +162,7 @@ var rooms = map[string][]string{
 	"master/internal/inspect":   {"chunk", "inode", "status", "wire", "internal/class", "master/state", "internal/access"},
 	"master/internal/listing":   {"chunk", "inode", "wire", "master/state", "master/locks"},
 	"master/internal/report":    {"chunk", "wire", "internal/class", "internal/units", "master/state", "master/internal/suspects"},
-	"master/internal/events":    {"status", "wire", "master/state"},
+	"master/internal/events":    {"inode", "status", "wire", "master/state"},
 	"master/internal/relay":     {"status", "wire"},
 	"master/internal/conflict":  {"inode", "master/internal/pipeline", "master/internal/wait"},
 	"master/internal/turns":     {"inode", "master/locks", "internal/timeslice"},

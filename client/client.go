@@ -305,7 +305,9 @@ func (c *Client) Close(ctx context.Context) error {
 	ctx, done := c.OutlastLimits(ctx)
 	defer done()
 	err := c.quiesce(ctx)
-	c.nameLosses()
+	if c.nameLosses(); c.LostFiles() > 0 {
+		c.keepMarks()
+	}
 	if c.LockedOut() != nil {
 		return c.identity.close()
 	}

@@ -15,11 +15,11 @@
 //	                  snapdir.go namelock.go whiteout.go
 //	async operations  early.go await.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
-//	successors        save.go suspend.go successor.go inherit.go losses.go
+//	successors        save.go suspend.go successor.go inherit.go losses.go lossreport.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go splitwrite.go epoch.go
 //	chunkservers      health.go routes.go
-//	fsync and close   syncorders.go syncmany.go mountloss.go publish.go deliver.go receive.go
+//	fsync and close   syncorders.go syncmany.go mountloss.go publish.go deliver.go receive.go shutdown.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go
 //
 // # What is kept here, and by what right

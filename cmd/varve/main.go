@@ -31,6 +31,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
 	"github.com/varvefs/varve/cmd/varve/internal/mount"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/systemd"
 	"github.com/varvefs/varve/cmd/varve/internal/offline"
 	"github.com/varvefs/varve/cmd/varve/internal/operator"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
@@ -50,6 +51,10 @@ func main() {
 			exit(1, "varve: "+err.Error())
 		}
 		exit(0, "")
+	}
+	if systemd.IsWatcher() {
+		systemd.RunWatcher()
+		return
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	name := filepath.Base(os.Args[0])

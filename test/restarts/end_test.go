@@ -3,13 +3,16 @@ package restarts
 import (
 	"errors"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/test/ports"
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
 )
@@ -73,4 +76,38 @@ func TestStopDelay(t *testing.T) {
 	must(t, os.WriteFile(m.Dir+"/d/f", []byte("a"), 0o644), unix.Unmount(m.Dir, unix.MNT_FORCE|unix.MNT_DETACH))
 	m.AwaitEnd()
 	must(t, m.Result())
+}
+
+// After a signal the host may go down at any moment, so close waits for the disks.
+func TestNoDeferringAfterSignal(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	m := c.MountWith(t, rig.MountOptions{Program: program(t), Options: "stop_delay=600"})
+	f := open(t, m.Dir+"/f", os.O_CREATE|os.O_WRONLY)
+	must(t, write(f, "a"), f.Sync(), m.Signal(unix.SIGTERM), m.AwaitLog("stop_delay"))
+	c.KillServer(0)
+	must(t, write(f, "b"))
+	closed := make(chan error, 1)
+	go func() { closed <- f.Close() }()
+	select {
+	case err := <-closed:
+		t.Fatalf("close has returned without a chunkserver: %v", err)
+	case <-time.After(300 * time.Millisecond):
+	}
+	c.StartServer(0)
+	must(t, <-closed, unix.Unmount(m.Dir, unix.MNT_DETACH))
+	m.AwaitEnd()
+	must(t, m.Result())
+}
+
+// A mount whose port for metrics is taken works all the same, and gets the port when it is free.
+func TestPortForMetricsIsTaken(t *testing.T) {
+	addr := ports.Free(t)
+	other, err := net.Listen("tcp", addr)
+	must(t, err)
+	m := rig.Start(t, rig.Options{Servers: 1}).MountWith(t, rig.MountOptions{Program: program(t), Options: "http=" + addr})
+	must(t, os.Mkdir(m.Dir+"/d", 0o755), other.Close())
+	rig.Eventually(t, "the mount has the port", func() bool {
+		c, err := net.Dial("tcp", addr)
+		return err == nil && c.Close() == nil
+	})
 }

@@ -64,7 +64,7 @@ func (m *Marks) kept(name string) string { return keptPrefix + strings.TrimPrefi
 // process or the host is about to end in order: then the disk gets the last state of the list.
 func (m *Marks) Keep() error {
 	err := os.Link(filepath.Join(m.dir, m.name), filepath.Join(m.dir, m.kept(m.name)))
-	if errors.Is(err, os.ErrExist) {
+	if errors.Is(err, os.ErrExist) || errors.Is(err, os.ErrNotExist) { // it is kept already, or Close has removed it
 		return nil
 	}
 	return err
@@ -165,8 +165,6 @@ func (m *Marks) Close() (err error) {
 	if len(m.free)*markSize == len(m.mapped)*marksStep {
 		_ = os.Remove(filepath.Join(m.dir, m.kept(m.name))) // there may be none
 		err = os.Remove(filepath.Join(m.dir, m.name))
-	} else {
-		err = m.Keep()
 	}
 	for _, mem := range m.mapped {
 		err = errors.Join(err, unix.Munmap(mem))

@@ -29,6 +29,7 @@ func (o *Options) HiddenChange(next *Options) string {
 		changed("stop_delay", o.StopDelay, next.StopDelay),
 		changed("debug", o.Debug, next.Debug),
 		changed("credential", o.Credential, next.Credential),
+		changed("http", o.HTTP, next.HTTP),
 		changed("mfspassfile", o.PasswordFile, next.PasswordFile),
 		changed("mfsmeta", o.Meta, next.Meta),
 	)

@@ -51,6 +51,7 @@ type Options struct {
 	StopDelay time.Duration // for how long a mount serves on after a signal to end
 
 	Credential string // its file; empty: as the configuration says
+	HTTP       string // address of the metrics; likewise
 
 	// The password of an export, in one of these ways.
 	Password, PasswordMD5, PasswordFile string

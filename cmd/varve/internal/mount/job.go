@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/systemd"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
@@ -137,11 +138,22 @@ func (j *job) run(ctx context.Context, version string) error {
 		return newMounting(ctx, j, version, log).serveMeta(ctx)
 	}
 	daemon.SetOOMScore(min(j.OOMScore, -999)) // an idle worker is no larger, and can be replaced
+	point, _ := filepath.EvalSymlinks(j.Dir)  // else the mount fails, too
+	shutdown := make(chan struct{})
+	watch := systemd.NewWatch(log, func() { close(shutdown) })
+	defer watch.End()
 	return parent.Run(ctx, parent.Config{
 		Settings: string(text), Options: string(options), Log: log, Abort: fuse.AbortConnection,
-		Mounted: func(monitor string) { announce(monitor, log) },
-		GaveUp:  func(kept []int) { logLosses(kept[keptClient], log.With("dir", j.Dir)) },
-		Env:     slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, daemon.ReadyEnv+"=") }),
+		Shutdown: shutdown,
+		Mounted: func(monitor string) {
+			watch.Start(point)
+			announce(monitor, log)
+		},
+		GaveUp: func(kept []int) {
+			logLosses(kept[keptClient], log.With("dir", j.Dir))
+			watch.Crashed()
+		},
+		Env: slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, daemon.ReadyEnv+"=") }),
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
-	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/fuse"
 )
@@ -76,11 +75,7 @@ func (m *mounting) serveMeta(ctx context.Context) error {
 		return errors.New("only root may mount the removed files of all users; everybody finds his own in .trash of the mounted file system")
 	}
 	m.Path, m.Mount.State = "/", ""
-	mon, err := monitor.Start(string(m.Mount.HTTP), m.set, m.ready)
-	if err != nil {
-		return err
-	}
-	defer mon.Close()
+	m.serveMetrics(ctx)
 	if m.Options.Later { // the mount appears when a master is there
 		daemon.Detach()
 		daemon.NotifyParent("", nil)
@@ -98,7 +93,7 @@ func (m *mounting) serveMeta(ctx context.Context) error {
 		<-ctx.Done()
 		again := make(chan os.Signal, 1)
 		signal.Notify(again, syscall.SIGINT, syscall.SIGTERM)
-		unmount(server, again, m.log)
+		m.stop(server, again)
 	}()
 	server.Serve()
 	return m.close()

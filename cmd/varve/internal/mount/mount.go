@@ -125,10 +125,17 @@ func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
 	}
 	f.Cluster.KeyFile = cmp.Or(a.keyFile, f.Cluster.KeyFile)
 	if a.configured {
-		if opts, err = fuse.ParseOptions(f.Mount.Options); err != nil {
+		a.options = f.Mount.Options
+		if opts, err = fuse.ParseOptions(a.options); err != nil {
 			return fmt.Errorf("mount.options: %w", err)
 		}
 	}
+	if opts.HTTP != "" && !c.Flags().Changed("http") {
+		if err := f.Mount.HTTP.UnmarshalText([]byte(opts.HTTP)); err != nil {
+			return fmt.Errorf("mount option http: %w", err)
+		}
+	}
+	opts.Later = opts.Later || a.foreground && laterAtBoot(a.options, f.Mount.State, a.dir)
 	if flag := c.Flags().Lookup("credential"); flag != nil && flag.Changed {
 		opts.Credential = f.Mount.Credential
 	}

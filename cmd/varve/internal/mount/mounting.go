@@ -21,6 +21,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/discovery"
+	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
@@ -42,10 +43,14 @@ type mounting struct {
 	notify  *fuse.Notifier
 	client  atomic.Pointer[client.Client] // nil until a master was reached
 	may     func() int64                  // bytes of memory
+
+	endsSoon   atomic.Bool   // see stopDeferring
+	askedTwice chan struct{} // closed at the second signal to end
 }
 
 func newMounting(ctx context.Context, j *job, version string, log *slog.Logger) *mounting {
 	m := &mounting{job: j, version: version, log: log, set: metrics.NewSet(), notify: fuse.NewNotifier()}
+	m.askedTwice = make(chan struct{})
 	m.may = daemon.KeepMemory(ctx, func(bytes int64) {
 		if cl := m.client.Load(); cl != nil {
 			cl.SetMemory(bytes)
@@ -61,6 +66,29 @@ func (m *mounting) ready() error {
 		return errors.New("no master has been reached yet")
 	}
 	return nil
+}
+
+// serveMetrics returns the address of the monitor. If that cannot be had yet, it returns "" and goes on trying: the last
+// worker or another mount may have the port.
+func (m *mounting) serveMetrics(ctx context.Context) string {
+	start := func() (*monitor.Server, error) { return monitor.Start(string(m.Mount.HTTP), m.set, m.ready) }
+	if mon, err := start(); err == nil {
+		return mon.Addr
+	}
+	go func() {
+		warn := true
+		for pause := 50 * time.Millisecond; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
+			time.Sleep(pause)
+			if _, err := start(); err == nil {
+				return
+			} else if warn && pause > time.Second {
+				warn = false
+				m.log.Warn("the mount has no metrics; give each mount of a host its own port by the option http=HOST:PORT",
+					"dir", m.Dir, "err", err)
+			}
+		}
+	}()
+	return ""
 }
 
 // connectPatience is how long a mount tries to reach the masters before it asks the seeds again, and gives up
@@ -109,6 +137,10 @@ func (m *mounting) connect(ctx context.Context) error {
 			m.Cluster.Masters = cfg.Masters
 			m.client.Store(cl)
 			cl.SetMemory(m.may())
+			if m.endsSoon.Load() {
+				cl.StopDeferring()
+			}
+			go noteMapsAll(m.Mount.State, m.Dir, cl.Rule() != nil && cl.Rule().MapAll != nil)
 			return nil
 		}
 		if !silent || ctx.Err() != nil || time.Since(begin) >= patience {
@@ -186,82 +218,8 @@ func (m *mounting) connectLater(ctx context.Context, server *fuse.Server) error 
 	return errors.Join(err, server.Abort())
 }
 
-// close writes what is left and ends the session.
-func (m *mounting) close() error {
-	cl := m.client.Load()
-	if cl == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
-	defer cancel()
-	err := cl.Close(ctx)
-	if n := cl.LostFiles(); n > 0 {
-		err = errors.Join(fmt.Errorf("files that may lack their last writes: %d; the log names them", n), err)
-	}
-	if err == nil {
-		return nil
-	}
-	m.log.Error("the mount ends without having written all that it had accepted", "err", err)
-	return parent.Lost{Err: err}
-}
-
-// ExitStatus is that of a command that has failed. A mount that was ended and has lost writes has one of its own, so
-// that systemd can tell it from one that it should start again.
-func ExitStatus(err error) int {
-	if errors.As(err, &parent.Lost{}) {
-		return 3
-	}
-	return 1
-}
-
 // requestShare is the part of the memory, as its divisor, that the kernel's requests in work have.
 const requestShare = 8
-
-const (
-	// busyPatience is how long a mount that should end waits for the programs that use it.
-	busyPatience = 10 * time.Second
-	// closePatience is how long it then tries to write what programs have left.
-	closePatience = 30 * time.Second
-)
-
-// LongestStop bounds the time from a signal to the end of a mount's process, beyond its stop_delay. An abort may
-// take another busyPatience for mapped pages. Under a limit of its credential a mount takes as long as that needs.
-const LongestStop = 3*busyPatience + closePatience
-
-// mounted is a file system that this process serves.
-type mounted interface {
-	Dir() string
-	Unmount() error
-	Abort() error
-}
-
-// unmount ends a mount on a signal. Programs that still use it after a while, or
-// at a second signal, get an error: they may be waiting for masters that are away.
-func unmount(server mounted, again <-chan os.Signal, log *slog.Logger) {
-	done := make(chan error, 1)
-	go func() {
-		err := server.Unmount()
-		for begin := time.Now(); errors.Is(err, syscall.EBUSY) && time.Since(begin) < busyPatience; {
-			err = server.Unmount() // which waits a little itself
-		}
-		done <- err
-	}()
-	var err error
-	select {
-	case err = <-done:
-	case <-again:
-		err = errors.New("asked twice to end")
-	case <-time.After(2 * busyPatience): // umount(2) itself waits: for data of mapped files
-		err = errors.New("the kernel does not unmount")
-	}
-	if err == nil {
-		return
-	}
-	log.Warn("ending the mount under the programs that use it", "dir", server.Dir(), "err", err)
-	if err := server.Abort(); err != nil {
-		log.Error("unmount", "dir", server.Dir(), "err", err)
-	}
-}
 
 // mountedState is dir, or empty if its file system is not mounted yet. That would later hide the intent log from a
 // successor.

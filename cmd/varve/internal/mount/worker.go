@@ -15,7 +15,6 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
-	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/fuse"
 )
@@ -148,11 +147,8 @@ func (w *worker) mount(ctx context.Context) (answer parent.Message, err error) {
 		answer.Files = append(answer.Files, fd)
 	}
 	w.adopt(answer.Files)
-	mon, err := monitor.Start(string(w.Mount.HTTP), w.set, w.ready)
-	if err == nil {
-		err = w.connectFirst(ctx)
-	}
-	if err == nil {
+	answer.Monitor = w.serveMetrics(ctx)
+	if err = w.connectFirst(ctx); err == nil {
 		w.server, err = fuse.Mount(w.fuseConfig())
 	}
 	if err != nil {
@@ -160,7 +156,7 @@ func (w *worker) mount(ctx context.Context) (answer parent.Message, err error) {
 	}
 	w.log.Info("mounted", "dir", w.Dir, "masters", w.Cluster.Masters, "path", w.Path)
 	daemon.Detach()
-	answer.Files, answer.Monitor = append(answer.Files, w.server.Devices()...), mon.Addr
+	answer.Files = append(answer.Files, w.server.Devices()...)
 	answer.Connection, _, _ = fuse.ConnectionAt(w.Dir) // it may be gone already
 	return answer, nil
 }
@@ -195,17 +191,7 @@ func (w *worker) resume(ctx context.Context, kept []int) (err error) {
 	}
 	w.Options.Later, w.Options.Retry = true, -1
 	w.log.Info("resumed", "dir", w.Dir, "version", w.version)
-	go func() { // the last worker may still have the port
-		for pause := 50 * time.Millisecond; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
-			_, err := monitor.Start(string(w.Mount.HTTP), w.set, w.ready)
-			if err == nil {
-				return
-			}
-			if time.Sleep(pause); pause > time.Second {
-				w.log.Warn("the mount has no metrics", "err", err)
-			}
-		}
-	}()
+	go w.serveMetrics(ctx)
 	return nil
 }
 
@@ -213,14 +199,12 @@ func (w *worker) resume(ctx context.Context, kept []int) (err error) {
 func (w *worker) obey(ctx context.Context) {
 	go func() {
 		<-ctx.Done()
-		again := w.parent.Stops
-		if delay := w.Options.StopDelay; delay > 0 {
-			w.log.Info("the mount is asked to end, and serves on for its stop_delay", "dir", w.Dir, "delay", delay)
-			time.Sleep(delay)
-			again = nil // at a shutdown both systemd and the process that has started the mount send a signal
-		}
-		go w.extendStop()
-		unmount(w.server, again, w.log)
+		w.stop(w.server, w.parent.Stops)
+	}()
+	go func() {
+		<-w.parent.Shutdown
+		w.log.Info("the host shuts down: from now on each close and each change of a name waits for the disks", "dir", w.Dir)
+		w.stopDeferring()
 	}()
 	go func() {
 		for range w.parent.Orders {
@@ -229,29 +213,6 @@ func (w *worker) obey(ctx context.Context) {
 			cancel()
 		}
 	}()
-}
-
-// extendStop keeps systemd from killing a mount that is still writing at the rate of its limit.
-func (w *worker) extendStop() {
-	cl := w.client.Load()
-	if cl == nil {
-		return
-	}
-	usual, cancel := context.WithTimeout(context.Background(), LongestStop)
-	defer cancel()
-	writing, done := cl.OutlastLimits(usual)
-	defer done()
-	for limited := false; writing.Err() == nil; time.Sleep(busyPatience) {
-		if !limited {
-			if limited = cl.Limited(); !limited {
-				continue
-			}
-			w.log.Info("the mount ends when it has written what is left, at the rate of its limit", "dir", w.Dir)
-		}
-		if err := daemon.ExtendStop(2 * LongestStop); err != nil {
-			w.log.Warn("systemd may kill the mount before it has written everything", "dir", w.Dir, "err", err)
-		}
-	}
 }
 
 // finish returns when it is unmounted and all is written.

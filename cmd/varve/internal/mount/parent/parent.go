@@ -40,6 +40,8 @@ type Config struct {
 	Options  string   // for tools
 	Log      *slog.Logger
 	Mounted  func(monitor string)
+	// Shutdown is closed when the host begins to shut down.
+	Shutdown <-chan struct{}
 	// Abort breaks a connection to the kernel, for which a dead worker may be waiting.
 	Abort func(connection uint32) error
 	// GaveUp sees the descriptors that were kept for the next worker, when there will be none.
@@ -55,6 +57,7 @@ type parent struct {
 	kept     []int
 	signals  chan os.Signal
 	stopping bool
+	shutdown bool // Config.Shutdown is closed
 	crashes  int
 	serving  time.Time // since when, after the last crash
 }
@@ -100,6 +103,9 @@ func (p *parent) supervise(mounted *Message) error {
 		select {
 		case sig := <-p.signals:
 			p.forward(sig)
+		case <-p.Shutdown:
+			p.Shutdown, p.shutdown = nil, true
+			p.tellShutdown()
 		case m, alive := <-p.worker.messages:
 			err = outcome(p.worker, m, alive)
 		case r := <-requests:
@@ -132,6 +138,12 @@ func (p *parent) forward(sig os.Signal) {
 	}
 	p.stopping = true
 	_ = send(p.worker.conn, Message{Verb: stop})
+}
+
+func (p *parent) tellShutdown() {
+	if p.shutdown {
+		_ = send(p.worker.conn, Message{Verb: hangup, Shutdown: true}) // its death is noticed elsewhere
+	}
 }
 
 // outcome is the error in what has come from a worker.
@@ -205,6 +217,7 @@ func (p *parent) replace(next *child) error {
 	if p.worker = next; p.stopping {
 		p.forward(syscall.SIGTERM)
 	}
+	p.tellShutdown()
 	_, err := p.order(next, Resume)
 	return err
 }

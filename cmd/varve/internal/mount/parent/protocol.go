@@ -49,6 +49,8 @@ type Message struct {
 	Settings   string `json:"settings,omitempty"`   // of an order: Config.Settings
 	Connection uint32 `json:"connection,omitempty"` // of the answer to Mount: the kernel's number for it
 	Monitor    string `json:"monitor,omitempty"`    // likewise: the address of its metrics
+	// Shutdown makes a hangup say that the host shuts down. A worker of 0.6.0 would take a new verb for Suspend.
+	Shutdown bool `json:"shutdown,omitempty"`
 
 	// As an os.File, /dev/fuse would wake the poller of the parent for each request.
 	Files []int `json:"-"`

@@ -23,6 +23,8 @@ type Worker struct {
 	Orders <-chan Message
 	// Stops has a value for each time that the mount is asked to end. A signal to both processes counts once.
 	Stops <-chan os.Signal
+	// Shutdown is closed when the host begins to shut down.
+	Shutdown <-chan struct{}
 
 	conn *net.UnixConn
 }
@@ -38,6 +40,7 @@ func NewWorker() (*Worker, error) {
 		_ = os.WriteFile("/proc/self/comm", []byte(strings.TrimSpace(string(name))), 0)
 	}
 	orders, stops := make(chan Message, 1), make(chan os.Signal, 2)
+	shutdown := make(chan struct{})
 	own, forwarded := make(chan os.Signal, 2), make(chan os.Signal)
 	signal.Notify(own, syscall.SIGINT, syscall.SIGTERM)
 	go mergeStops(own, forwarded, stops)
@@ -48,6 +51,8 @@ func NewWorker() (*Worker, error) {
 				os.Exit(1) // the parent was killed
 			case m.Verb == stop:
 				forwarded <- syscall.SIGTERM
+			case m.Shutdown: // it comes once
+				close(shutdown)
 			case m.Verb == hangup:
 				_ = syscall.Kill(os.Getpid(), syscall.SIGHUP)
 			default:
@@ -55,7 +60,7 @@ func NewWorker() (*Worker, error) {
 			}
 		}
 	}()
-	return &Worker{orders, stops, conn}, nil
+	return &Worker{Orders: orders, Stops: stops, Shutdown: shutdown, conn: conn}, nil
 }
 
 // mergeStops passes on the signals of whichever source has had more.

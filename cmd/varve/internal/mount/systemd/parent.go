@@ -1,0 +1,139 @@
+package systemd
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// scopePrefix begins the names of the watchers' units.
+const scopePrefix = "varve-shutdown-"
+
+// The watcher's standard output has the line saysShutdown, or errors. Its standard input ends with the parent, and has
+// saysEnded before that if the mount has ended in order.
+const (
+	saysShutdown = "shutdown"
+	saysEnded    = "ended"
+)
+
+// Watch is the parent's side of the watcher of one mount.
+type Watch struct {
+	log      *slog.Logger
+	shutdown func()
+
+	mu    sync.Mutex
+	input io.Writer // of the latest watcher
+	ended bool
+}
+
+// NewWatch makes a Watch that calls shutdown once, when the host begins to shut down.
+func NewWatch(log *slog.Logger, shutdown func()) *Watch {
+	return &Watch{log: log, shutdown: sync.OnceFunc(shutdown), input: io.Discard}
+}
+
+// Start keeps a watcher running for the mount on dir, a path without links. Only root can make a scope that the network
+// waits for; the programs of other users are stopped before the network anyway.
+func (w *Watch) Start(dir string) {
+	if os.Geteuid() == 0 && Manages() {
+		go w.keepRunning(dir)
+	}
+}
+
+// End says that the mount has ended, and is not to be started again. It does nothing after Crashed.
+func (w *Watch) End() { w.end(saysEnded) }
+
+// Crashed says that the mount has ended by a fault.
+func (w *Watch) Crashed() { w.end("") }
+
+func (w *Watch) end(word string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.ended {
+		w.ended = true
+		_, _ = io.WriteString(w.input, word) // the watcher may be gone
+	}
+}
+
+func (w *Watch) keepRunning(dir string) {
+	for pause := time.Second; ; pause = min(2*pause, time.Hour) {
+		begin := time.Now()
+		output, err := w.runOnce(dir)
+		if Stopping() { // then no scope can be made
+			w.shutdown()
+			return
+		}
+		w.mu.Lock()
+		ended := w.ended
+		w.mu.Unlock()
+		if ended {
+			return
+		}
+		if time.Since(begin) > time.Minute {
+			pause = time.Second
+		}
+		w.log.Warn("the watcher for the host's shutdown has ended; until it is back, a shutdown can lose closed files",
+			"retry", pause, "output", output, "err", err)
+		time.Sleep(pause)
+	}
+}
+
+// runOnce returns at the end of a watcher.
+func (w *Watch) runOnce(dir string) (output string, _ error) {
+	unit := ownUnit()
+	point, _ := run("systemd-escape", "--path", "--suffix=mount", dir) // a path that is too long has no unit
+	cmd := command(context.Background(), "systemd-run", scopeArgs(os.Getpid(), dir, unit, point)...)
+	cmd.Env = append(cmd.Env, dirEnv+"="+dir, unitEnv+"="+unit)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C is for the mount
+	lines, err := cmd.StdoutPipe()
+	if err != nil {
+		return "", err
+	}
+	cmd.Stderr = cmd.Stdout
+	w.mu.Lock()
+	input, err := cmd.StdinPipe()
+	if err == nil && !w.ended {
+		w.input, err = input, cmd.Start()
+	}
+	w.mu.Unlock()
+	if cmd.Process == nil {
+		return "", err
+	}
+	for line := bufio.NewScanner(lines); line.Scan(); {
+		if line.Text() == saysShutdown {
+			w.shutdown()
+		} else {
+			output = line.Text()
+		}
+	}
+	return output, cmd.Wait()
+}
+
+// scopeArgs are the arguments of systemd-run for the watcher of a parent, whose program it runs.
+func scopeArgs(parent int, dir string, after ...string) []string {
+	args := []string{
+		"--scope", "--quiet", "--collect", fmt.Sprint("--unit=", scopePrefix, parent),
+		"--description=Varve's watcher for the shutdown of " + strconv.QuoteToASCII(dir),
+		// Each unit for which the watcher waits has a limit of its own.
+		"--property=TimeoutStopSec=30min",
+		"--property=After=network.target network-online.target",
+		"--property=After=varve-master.service varve-metalogger.service varve-chunkd.service",
+	}
+	for _, unit := range after {
+		if unit == "" {
+			continue
+		}
+		args = append(args, "--property=After="+unit)
+		if strings.Contains(unit, `\`) { // some versions take one level of backslashes away
+			args = append(args, "--property=After="+strings.ReplaceAll(unit, `\`, `\\`))
+		}
+	}
+	return append(args, fmt.Sprintf("/proc/%d/exe", parent))
+}
