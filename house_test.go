@@ -66,7 +66,7 @@ var rooms = map[string][]string{
 	"master/voters":       {"status", "wire", "link", "master/journal", "internal/digest"},
 	"master/metalog":      {"wire", "master/image", "master/journal", "master/voters", "internal/digest"},
 	"chunkd":              {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "internal/blockcache", "internal/ssd", "internal/wal", "handover", "clock", "internal/fair", "internal/datadir", "internal/units", "internal/backoff", "internal/health", "internal/routes", "internal/chunkd/replica", "internal/chunkd/recode", "internal/chunkd/changes", "internal/class", "internal/topology"},
-	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/lockset", "internal/series", "internal/digest", "internal/units", "internal/health", "internal/routes", "internal/class", "internal/access"},
+	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "memory", "master/...", "internal/lockset", "internal/series", "internal/digest", "internal/units", "internal/health", "internal/routes", "internal/class", "internal/access"},
 	"client/caller":       {"status"},
 	"client/caps":         {"inode"},
 	"client/session":      {"inode", "status", "wire", "link", "clock", "client/caller", "internal/lockset", "internal/memtable", "client/internal/saved", "internal/reconnect", "internal/resolve", "internal/backoff"},

@@ -103,6 +103,9 @@ func (e *early) ready() bool {
 	return e.queue.Ready() && (window == 0 || int64(e.queue.Open()) < window)
 }
 
+// mayAdd is ready for a change that takes memory of the masters.
+func (e *early) mayAdd() bool { return e.c.space.memoryLevel() == wire.MemoryFree && e.ready() }
+
 // add puts a change that has been made here behind the others. The mu of the
 // directory is held, so that the queue has the order of what was seen there.
 func (e *early) add(a *change) {

@@ -37,6 +37,9 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	n.mu.Lock()
 	n.needsW(ctx)
 	n.mu.Unlock()
+	if c.space.memoryLevel() == wire.MemoryFull {
+		return Node{}, errMasterMemory
+	}
 	n.linking.Add(1)
 	defer n.linking.Add(-1)
 	var out Node
@@ -78,6 +81,9 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	return out, nil
 }
 
+var errMasterMemory = status.Limitf(status.NoSpace,
+	"the masters' memory is full; remove files or snapshots and purge the trash, or see 'varve status'")
+
 // fewLinks reports whether no quota or limit can refuse a link. The master may judge it before it has applied the
 // removals that are under way, and after the other links. mu is held.
 func fewLinks(n *node) bool {
@@ -87,7 +93,7 @@ func fewLinks(n *node) bool {
 // linkEarly gives an inode another name before the master knows of it. It needs W on the inode, too: with
 // the only name that the master knows another mount could remove the inode before the master hears of this one.
 func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok bool) {
-	if !c.early.ready() || c.early.concerns(p, name) || !c.removals.TryLock() {
+	if !c.early.mayAdd() || c.early.concerns(p, name) || !c.removals.TryLock() {
 		return Node{}, false
 	}
 	defer c.removals.Unlock()

@@ -150,7 +150,7 @@ func (c *Client) make(ctx context.Context, p *node, m wire.Make, flags uint32) (
 
 // makeEarly makes an inode before the master knows of it; ok false: it cannot, and nothing has happened.
 func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out Node, f *File, ok bool) {
-	if m.Name == "" || !c.early.ready() {
+	if m.Name == "" || !c.early.mayAdd() {
 		return Node{}, nil, false
 	}
 	p.mu.Lock()

@@ -264,7 +264,7 @@ func (n *node) leaseFor(ctx context.Context, index uint32) (*writeback.Chunk, er
 	losses, last := d.Losses(), w.WriteSet()
 	n.mu.Unlock()
 	var reply wire.LeaseReply
-	err := n.c.ses.Do(ctx, &wire.Lease{Ino: n.ino, First: index, Count: 1, Last: last}, &reply, nil)
+	err := n.c.ses.Do(ctx, &wire.Lease{Ino: n.ino, First: index, Count: 1, Last: last, Refusable: true}, &reply, nil)
 	n.mu.Lock()
 	if err == nil && !n.dead && losses == d.Losses() {
 		w.Offered(reply.Chunks)

@@ -20,6 +20,8 @@ type space struct {
 
 	classes atomic.Pointer[map[uint8]int64] // limit for the files of each storage class with a name
 
+	memory atomic.Uint32 // a wire.MemoryLevel
+
 	freeing atomic.Int64 // monotonic time until which space that was given back here may still become free
 }
 
@@ -37,6 +39,9 @@ func (s *space) roomIn(class uint8) bool {
 
 // scarce says whether the file system is nearly full, as far as is known.
 func (s *space) scarce() bool { return s.none.Load() }
+
+// memoryLevel is that of the masters, as far as is known.
+func (s *space) memoryLevel() wire.MemoryLevel { return wire.MemoryLevel(s.memory.Load()) }
 
 // isShort says whether one of the replicas is on a chunkserver that is nearly full.
 func (s *space) isShort(at []wire.Replica) bool {
@@ -67,6 +72,7 @@ func (s *space) told(m *wire.PingReply, delivered int64) {
 		limits[c.Class] = delivered + int64(min(c.Unreserved, 1<<62))
 	}
 	s.classes.Store(&limits)
+	s.memory.Store(uint32(m.Memory))
 	s.none.Store(m.Unreserved == 0)
 	s.limit.Store(delivered + int64(min(m.Unreserved, 1<<62)))
 }

@@ -175,7 +175,7 @@ func (c *Client) xattrEarly(ctx context.Context, n *node, req wire.Message) bool
 	if !isSet {
 		set = &wire.SetXattr{Name: req.(*wire.RemoveXattr).Name}
 	}
-	if !c.early.ready() {
+	if !c.early.ready() || isSet && !c.early.mayAdd() {
 		return false
 	}
 	n.mu.Lock()

@@ -39,6 +39,7 @@ type Master struct {
 	ImagesKept    int      `toml:"images-kept" default:"3" check:"1..100" help:"images to keep"`
 	SessionLease  Duration `toml:"session-lease" default:"10s" check:"0,100ms..24h" help:"how long a silent mount keeps capabilities that others want; locks six times as long; 0: 10s"`
 	SessionKeep   Duration `toml:"session-keep" default:"1h" check:"0,100ms.." help:"how long a silent mount keeps its session, and all that no other mount wants; at least six leases"`
+	MemoryLimit   Size     `toml:"memory-limit" default:"0" check:"0,1MiB.." help:"memory that the metadata may need, with room for images and a failover; at the smallest limit of all masters, new files fail with ENOSPC; 0: three quarters of the host's or the cgroup's memory"`
 	Capabilities  int      `toml:"capabilities" default:"4000000" check:"1000..1000000000" help:"most inodes that all mounts together may cache, each counted once for every mount; one costs about 120 bytes of memory"`
 	RepairDelay   Duration `toml:"repair-delay" default:"10s" check:"0,1ms.." help:"how long a lost chunkserver may come back before its chunks are copied anew; chunks with one copy left wait 1s; 0: 10s"`
 	StripeDelay   Duration `toml:"stripe-delay" default:"5m" check:"0,1ms.." help:"how long a chunk of a class with an erasure code rests after a write before it is coded; 0: 5m"`
@@ -47,7 +48,7 @@ type Master struct {
 	Topology      string   `toml:"topology" default:"" help:"an mfstopology.cfg: it is loaded if the cluster has never had a map of racks; later 'varve status' reports a difference"`
 	TrashTime     Duration `toml:"trash-time" default:"24h" check:"0,1s..1000000h" help:"how long removed files are kept in a cluster that is made now; 0: not at all. Later it is set for each directory"`
 	TrashTimeMax  Duration `toml:"trash-time-max" default:"720h" check:"1s..1000000h" help:"longest trash time that users other than root may set"`
-	TrashMemory   Size     `toml:"trash-memory" default:"0" check:"0,1MiB.." help:"memory for the names, inodes and attributes in the trash, beyond which it is given up early, 1MiB at least; 0: a quarter of the host's or the cgroup's memory"`
+	TrashMemory   Size     `toml:"trash-memory" default:"0" check:"0,1MiB.." help:"memory for the names, inodes and attributes in the trash, beyond which it is given up early, 1MiB at least; 0: a quarter of the host's or the cgroup's memory, and at most a third of memory-limit"`
 	TrashYields   bool     `toml:"trash-yields" default:"true" help:"when writes fill the disks, removed files are given up before their time"`
 }
 

@@ -154,8 +154,7 @@ func (f *fileSystem) StatFs(cancel <-chan struct{}, h *gofuse.InHeader, out *gof
 func fillStatfs(out *gofuse.StatfsOut, r *wire.StatDirReply) {
 	const (
 		block = 4096
-		// Inodes are bounded by the master's memory, which nobody can
-		// foretell: there is room for many more.
+		// A master before 0.7.0 does not say how many more its memory holds.
 		spareInodes = 1 << 32
 	)
 	*out = gofuse.StatfsOut{

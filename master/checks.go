@@ -8,7 +8,10 @@ import (
 // checkResources runs beside the loop, since a sick disk can hold it up.
 func (m *Master) checkResources() {
 	p := &m.loop.published
-	p.memory.Store(p.checks.Process(m.cfg.Keys))
+	used := p.checks.Master(m.cfg.Keys, p.metadata.Load())
+	p.memory.Store(used)
+	// Other programs on the host do not count here: one sick host must not stop the cluster.
+	p.pressed.Store(checks.Use{Used: used, Limit: uint64(m.cfg.available())}.Short(p.pressed.Load()))
 	p.checks.Trouble(checks.Changelog, m.log.Status().Trouble)
 	newest, _ := (&imageShelf{m.cfg.Dir}).Newest()
 	p.checks.Voter(m.cfg.Dir, uint64(newest.Size))

@@ -10,6 +10,8 @@ import (
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/optim"
 	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/memory"
 )
 
 // Config says how a master runs. Dir, Key, ClientAddr and ServerAddr must be
@@ -70,6 +72,11 @@ type Config struct {
 	TrashMemory  uint64        // bytes of memory beyond which the trash is given up early; default: no limit
 	KeepTrash    bool          // also when disks run full: else the oldest are given up early
 
+	// MemoryLimit bounds the memory that the metadata needs, in bytes; default: only the host and the cgroup bound it.
+	MemoryLimit uint64
+	maxRecords  uint32       // default state.MaxRecords. For tests
+	available   func() int64 // default memory.Available. For tests
+
 	HistoryBytes int64         // most that the figures of the past take, in memory; default 16 MiB, which is enough for some dozens of disks
 	historyEvery time.Duration // between two times that they are saved and fetched; default: as they need it. For tests
 	clockSkew    time.Duration // of the wall clock at the start. For tests
@@ -119,6 +126,10 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.StripeDelay, 5*time.Minute)
 	def(&c.StripeMin, stripe.MinLength)
 	def(&c.HistoryBytes, 16<<20)
+	def(&c.maxRecords, state.MaxRecords)
+	if c.available == nil {
+		c.available = memory.Available
+	}
 	if len(c.Peers) > 0 && (c.Peers[c.ID] == "" || c.RaftAddr == "") {
 		return c, fmt.Errorf("master: voter %d must be among its peers %v and have an address for them", c.ID, c.Peers)
 	}

@@ -140,6 +140,11 @@ func (l *loop) setXattr(q *request, m *wire.SetXattr) {
 		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
 		}
+		if old, has := l.st.Xattr(m.Ino, m.Name); !has || len(m.Value) > len(old) {
+			if err := l.checkMemoryFor(c.s, m.Queued != 0 || !c.s.peer.Has(wire.LongSessions)); err != nil {
+				return nil, err
+			}
+		}
 		return op, l.quota.ReserveXattr(c, c.s.forQuota(), m)
 	}
 	c.explain(status.NoSpace, errXattrNames)

@@ -52,6 +52,9 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			return nil, nil // a new token is all that is wanted
 		}
 		if have.All < m.Count {
+			if err := l.checkMemoryFor(c.s, !m.Refusable); err != nil {
+				return nil, err
+			}
 			if err := l.quota.CheckNewChunk(c.s.peer.Features(), m.Ino); err != nil {
 				return nil, err
 			}

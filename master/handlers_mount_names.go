@@ -123,7 +123,15 @@ func (l *loop) firstChunks(q *request, m *wire.FirstChunks) {
 // reserve answers wire.Reserve.
 func (l *loop) reserve(q *request, m *wire.Reserve) {
 	c := l.change(q, m.Once)
-	c.op = func() (state.Op, error) { return &state.Reserve{Count: m.Count}, nil }
+	c.op = func() (state.Op, error) {
+		if int(m.Count) > state.MaxReserved {
+			return nil, errTooManyNumbers
+		}
+		if count := l.reserveNumbers(c, m.Count); count > 0 {
+			return &state.Reserve{Count: count}, nil
+		}
+		return nil, nil // no error, which a mount would log at each create
+	}
 	c.done = c.finish(l, func(res state.Result) wire.Message { return &wire.ReserveReply{Inos: res.Inos} })
 	c.explain(status.Invalid, errTooManyNumbers)
 	l.begin(c)
@@ -141,6 +149,11 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
 	}
 	c.op = func() (state.Op, error) {
+		if m.Ino == 0 { // else its memory was counted when the number was reserved
+			if err := l.checkMemory(0); err != nil {
+				return nil, err
+			}
+		}
 		if err := l.quota.ReserveMake(c, m); err != nil {
 			return nil, err
 		}
@@ -422,6 +435,9 @@ func (l *loop) link(q *request, m *wire.Link) {
 	c.keepsBytes = l.outsideTrash
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
+		if err := l.checkMemoryFor(c.s, true); err != nil {
+			return nil, err
+		}
 		if err := l.quota.ReserveLink(c, c.s.forQuota(), m); err != nil {
 			return nil, err
 		}

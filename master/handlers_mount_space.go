@@ -16,6 +16,9 @@ func (l *loop) ping(q *request, _ *wire.Ping) {
 	if room.Known {
 		reply.Short, reply.Unreserved = room.Short, l.shareUnreserved(q.s, room.Unreserved)
 	}
+	if reply.Memory = l.memoryLevel(); reply.Memory != wire.MemoryFree {
+		reply.Unreserved = 0 // mounts of all versions then get the lease before they accept a write
+	}
 	for _, c := range state.ClassesOf(l.st).Named() {
 		part := reply.Unreserved
 		if has := l.chunks.Capacity.Unreserved(c, room.Unreserved); room.Known && has < room.Unreserved {

@@ -29,6 +29,7 @@ func (l *loop) resetParts() {
 		l.throttle.Close()
 	}
 	l.confine.SetState(l.st)
+	l.memory.follow(l.st)
 	h := host{l}
 	l.events = events.New(h, l.st)
 	l.credentials = credentials.New(credentialHost{h}, l.st)
@@ -60,6 +61,8 @@ func (h host) Forget(ino inode.Ino) { h.l.goneInode(ino) }
 func (h host) After(d time.Duration, f func()) { h.l.after(d, func() { h.Post(f) }) }
 
 func (h host) MastersHave(f wire.Features) bool { return h.l.mastersHave(f) }
+
+func (h host) CheckMemory(inodes uint64) error { return h.l.checkMemory(inodes) }
 
 func (h host) Record(e wire.Event) {
 	if h.l.helm.Leading() {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
@@ -29,6 +30,7 @@ type images struct {
 	pause  time.Time // none is begun before: the last one could not be written
 	active bool
 	asked  []func(image.File, error) // who wants to know of the next one
+	writer sync.WaitGroup            // reads a view of the state
 	hurry  chan struct{}             // closed when the master stops: nobody is served any more
 }
 
@@ -131,9 +133,11 @@ func (l *loop) saveImage(done func(image.File, error)) {
 	view := l.st.Freeze()
 	meta := image.Meta{Index: l.index, Term: l.term, Time: l.now.UnixNano(), Digest: l.published.digests.Last().Entries}
 	cfg, in, log, met := l.cfg, l.in, l.log, l.met
+	im.writer.Add(1)
 	l.exit.background.Go(func() {
 		begun := time.Now()
 		file, err := writeImage(cfg, view, meta, log, im.rest)
+		im.writer.Done()
 		met.imageSeconds.UpdateDuration(begun)
 		in.post(func(l *loop) { l.imageSaved(file, err, time.Since(begun), asked) })
 	})

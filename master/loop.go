@@ -65,6 +65,7 @@ type loop struct {
 	term    uint64 // of that entry
 	batches batcher
 	images  *images
+	memory  memoryLimit
 	catchUp *catchUp // nil: the start is over
 
 	// Mounts.
@@ -113,9 +114,11 @@ type published struct {
 	applied   atomic.Uint64 // the loop's index
 	tlsOnly   atomic.Bool   // state.TLSRequired
 	self      atomic.Pointer[wire.VoterBeat]
-	cluster   atomic.Pointer[string]    // what this master is called by those who connect
-	elections atomic.Pointer[Elections] // nil: the changelog decides alone
-	memory    atomic.Uint64             // bytes that the process has
+	cluster   atomic.Pointer[string]     // what this master is called by those who connect
+	elections atomic.Pointer[Elections]  // nil: the changelog decides alone
+	memory    atomic.Uint64              // bytes that the process has
+	pressed   atomic.Bool                // that is nearly all it can get
+	metadata  atomic.Pointer[checks.Use] // of the memory limit
 	checks    checks.Set
 	digests   digest.History
 }
@@ -228,6 +231,7 @@ func (l *loop) tick() {
 		l.wasDeaf(pause)
 	}
 	l.waits.Expire(l.nanos())
+	l.tickMemory()
 	if l.helm.Ready() {
 		l.beginDigest()
 		l.logVoters()
@@ -364,6 +368,7 @@ func (l *loop) clear() {
 	l.caps.Disabled, l.turns.Disabled = l.cfg.Disabled, l.cfg.Disabled
 	l.confine.Reset(l.caps, l.locks)
 	l.resetParts()
+	l.tickMemory()
 }
 
 // die ends the loop because of an error that nothing can be done about.

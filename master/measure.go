@@ -13,6 +13,7 @@ import (
 func (l *loop) measure() {
 	seconds := l.load.Elapsed(l.now).Seconds()
 	busy := l.load.Roll(l.now, l.log.Status().Commit)
+	l.reportMemory()
 	l.describeSelf()
 	l.relay.Refresh()
 	t := l.st.Totals()
@@ -22,6 +23,8 @@ func (l *loop) measure() {
 		aliases: float64(l.st.Aliases()), leaderFigures: notLeaderFigures(),
 		trashMemory: float64(l.st.Trash().Memory()),
 	}
+	demand, limit := l.memoryUse()
+	f.memoryDemand, f.memoryLimit = float64(demand), float64(limit)
 	if trash := l.trash.Status(); trash != nil {
 		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
 	}

@@ -68,6 +68,7 @@ type figures struct {
 	index, imageIndex               float64
 	trashInodes, trashBytes         float64
 	trashMemory, clockStep          float64
+	memoryDemand, memoryLimit       float64
 	leaderFigures
 }
 
@@ -126,6 +127,8 @@ func newMeters(set *metrics.Set) *meters {
 	gauge("trash_inodes", func(f *figures) float64 { return f.trashInodes })
 	gauge("trash_bytes", func(f *figures) float64 { return f.trashBytes })
 	gauge("trash_memory_bytes", func(f *figures) float64 { return f.trashMemory })
+	gauge("memory_needed_bytes", func(f *figures) float64 { return f.memoryDemand })
+	gauge("memory_limit_bytes", func(f *figures) float64 { return f.memoryLimit })
 	gauge("clock_step_seconds", func(f *figures) float64 { return f.clockStep })
 	gauge("chunks", func(f *figures) float64 { return f.chunks })
 	gauge("chunks_leased", func(f *figures) float64 { return f.leases })

@@ -124,13 +124,13 @@ func TestMirrorGaugesComeAndGo(t *testing.T) {
 	}
 }
 
-func TestNoReceiptWithoutMemory(t *testing.T) {
+func TestNoReceiptWithoutSpace(t *testing.T) {
 	x := newTwoSides(t, nil)
 	onLoop(x.m, func(l *loop) {
 		var h mirrorHost
 		h.l = l
-		for range 3 { // the next poll finds memory again
-			l.published.checks.Trouble(checks.Memory, "little is left")
+		for range 3 { // the next poll finds space again
+			l.published.checks.Trouble(checks.Space, "little is left")
 			if status.CodeOf(h.checkResources()) == status.Busy {
 				return
 			}

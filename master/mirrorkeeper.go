@@ -28,12 +28,12 @@ func (h mirrorHost) Connected(id uint64) bool {
 // checkResources lets no source exhaust this master, also without a quota.
 func (h mirrorHost) checkResources() error {
 	for _, f := range h.l.published.checks.Failures() {
-		if f.Kind == checks.Memory || f.Kind == checks.Space {
+		if f.Kind == checks.Space {
 			text, remedy := f.Explain()
 			return status.Errorf(status.Busy, "no mirror receives while the master %s; %s", text, remedy)
 		}
 	}
-	return nil
+	return h.l.checkMemory(0)
 }
 
 func (h mirrorHost) Reserve(c pipeline.Pending, dir inode.Ino, use inode.Usage) error {

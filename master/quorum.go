@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/wire"
 )
@@ -70,6 +71,7 @@ func adoptImage(dir, path string) (index, term uint64, err error) {
 // reload takes the state over from an image that came from another voter.
 func (l *loop) reload(index uint64) error {
 	begun := time.Now()
+	l.abandonState()
 	st, meta, file, err := image.LoadAt(l.cfg.Dir, index)
 	if err != nil {
 		return err
@@ -80,6 +82,15 @@ func (l *loop) reload(index uint64) error {
 	l.images.last, l.images.at, l.images.index = file, l.now, meta.Index
 	l.slog.Info("state taken over from an image", "file", file.Path, "index", index, "took", time.Since(begun).Round(time.Millisecond))
 	return nil
+}
+
+// abandonState frees the state before the next one is loaded, since the memory may not hold both.
+func (l *loop) abandonState() {
+	l.images.writer.Wait()
+	old := l.st
+	l.st = state.New(0)
+	l.resetParts()
+	state.Abandon(old)
 }
 
 // Log is the changelog, for those who decide about elections.
@@ -123,7 +134,7 @@ func (l *loop) describeSelf() {
 		ID: l.cfg.ID, What: wire.VoterMaster, Name: l.cfg.Name, Version: l.cfg.Version, Pid: uint32(os.Getpid()),
 		Clients: l.cfg.reachable(l.cfg.ClientAddr), Chunkds: l.cfg.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
 		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: l.published.memory.Load(),
-		Failures: l.published.checks.Failures(), Addrs: l.clientAddrs(),
+		Failures: l.published.checks.Failures(), Addrs: l.clientAddrs(), MemoryLimit: l.memory.own(&l.cfg),
 	}
 	l.published.self.Store(b)
 	cluster := l.st.Cluster()

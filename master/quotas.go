@@ -67,7 +67,9 @@ func (l *loop) statDir(q *request, m *wire.StatDir) {
 	if m.Ino.ReadOnly() {
 		m.Ino = q.s.root
 	}
-	l.reply(q, l.quota.StatDir(m.Ino, q.s.ownSpace(l, l.spaceUnder(m.Ino))))
+	reply := l.quota.StatDir(m.Ino, q.s.ownSpace(l, l.spaceUnder(m.Ino)))
+	reply.FreeInodes = min(reply.FreeInodes, l.freeInodes())
+	l.reply(q, reply)
 }
 
 // ownSpace is the space of the file system as a session may see it: used is only what is below its root.

@@ -93,6 +93,10 @@ func (l *loop) lookupTrash(q *request, m *wire.Lookup) bool {
 
 // makeRoom answers wire.MakeRoom.
 func (l *loop) makeRoom(q *request, m *wire.MakeRoom) {
+	if l.memoryLevel() != wire.MemoryFree { // the write may lack memory, for which the trash is not given up
+		l.refuse(q, status.NoSpace)
+		return
+	}
 	if c := state.ClassesOf(l.st).Get(m.Class); c != nil && l.chunks.Capacity.Refuses(c.Policy(class.Write)) {
 		l.refuse(q, status.NoSpace)
 		return

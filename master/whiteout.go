@@ -17,6 +17,9 @@ func (l *loop) admitWhiteout(c *change, m *wire.Rename) error {
 	case m.By == nil || !c.s.peer.Has(wire.Release6) || !l.mastersHave(wire.Release6):
 		return status.Errorf(status.Invalid, "RENAME_WHITEOUT needs version 0.6.0 on the mount and on all masters")
 	}
+	if err := l.checkMemory(0); err != nil {
+		return err
+	}
 	if err := l.quota.ReserveMake(c, device); err != nil || !c.s.heldToQuotas(l) {
 		return err
 	}

@@ -249,6 +249,8 @@ type Lease struct {
 	Refused string
 	// Last is the mount's last lease on chunk First, or nil. With the feature Release6.
 	Last *WriteSet
+	// Refusable says that a write waits for the lease, and has not been acknowledged. With the feature Release7.
+	Refusable bool
 }
 
 func (*Lease) Kind() Kind { return KindLease }
@@ -261,6 +263,9 @@ func (m *Lease) Fields(c *codec.Codec) {
 		c.Str(&m.Refused, maxToken)
 	}
 	writeSet(c, &m.Last)
+	if has(c, Release7) {
+		c.Bool(&m.Refusable)
+	}
 }
 
 // LeaseReply: one location a chunk, at the new version. When Valid is less than

@@ -66,6 +66,8 @@ type VoterBeat struct {
 	Digest   VoterDigest
 
 	Addrs []string // all at which it serves mounts and tools, as IP:PORT; first the one that Clients stands for
+
+	MemoryLimit uint64 // bytes that a master can give its metadata; 0: not known
 }
 
 // VoterDigest stands for all that a voter has applied up to an entry.
@@ -111,6 +113,9 @@ func (m *VoterBeat) Fields(c *codec.Codec) {
 		c.U64(&m.Digest.Tree)
 	}
 	addressFields(c, &m.Addrs)
+	if has(c, Release7) {
+		c.U64(&m.MemoryLimit)
+	}
 }
 
 // VoterTrouble follows a VoterBeat while there is something that an operator should

@@ -31,7 +31,19 @@ type PingReply struct {
 
 	TLSOnly  bool   // the operator has ended the handshake without TLS
 	Sessions uint32 // that the cluster has
+
+	Memory MemoryLevel
 }
+
+// MemoryLevel is how close the metadata is to the masters' memory limit.
+type MemoryLevel uint8
+
+// The levels. They are on the wire.
+const (
+	MemoryFree  MemoryLevel = iota
+	MemoryShort             // a mount acknowledges nothing that adds metadata before the master has accepted it
+	MemoryFull              // it also refuses hard links: the master cannot tell whether a Link was acknowledged
+)
 
 // ClassRoom is PingReply.Unreserved for the files of one storage class. It is less where the class has only some disks.
 type ClassRoom struct {
@@ -57,6 +69,9 @@ func (m *PingReply) Fields(c *codec.Codec) {
 	}
 	if has(c, Release5) {
 		c.U32(&m.Sessions)
+	}
+	if has(c, Release7) {
+		codec.Uint(c, &m.Memory)
 	}
 }
 

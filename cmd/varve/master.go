@@ -146,7 +146,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies, Capabilities: f.Master.Capabilities,
 		TrashTime: time.Duration(f.Master.TrashTime), TrashTimeMax: time.Duration(f.Master.TrashTimeMax), KeepTrash: !f.Master.TrashYields,
 		TopologyFile: f.Master.Topology, ReadText: conf.ReadText,
-		TrashMemory:  cmp.Or(uint64(f.Master.TrashMemory), uint64(memory.Available()/4)),
+		MemoryLimit: memoryLimit(f), TrashMemory: trashMemory(f),
 		HistoryBytes: historyBytes(memory.Available()),
 		UserName:     account.NewCache(account.Users).Name, GroupName: account.NewCache(account.Groups).Name,
 		Concerns: line.Concerns, Metrics: set, Log: log,
@@ -231,4 +231,13 @@ func masterLog(f *conf.File) *slog.Logger {
 	moment.LogMinutes(log, "master.trash-time", f.Master.TrashTime)
 	moment.LogMinutes(log, "master.trash-time-max", f.Master.TrashTimeMax)
 	return log
+}
+
+// memoryLimit leaves a quarter of the memory to capabilities, buffers, and what no limit refuses, such as the trash.
+func memoryLimit(f *conf.File) uint64 {
+	return cmp.Or(uint64(f.Master.MemoryLimit), uint64(memory.Available()/4*3))
+}
+
+func trashMemory(f *conf.File) uint64 {
+	return cmp.Or(uint64(f.Master.TrashMemory), min(memoryLimit(f)/3, uint64(memory.Available()/4)))
 }

@@ -50,10 +50,15 @@ func TestFailuresComeAndGo(t *testing.T) {
 
 func TestThresholds(t *testing.T) {
 	const GiB = 1 << 30
-	if err := errors.Join(memoryShort(3*GiB, 4*GiB), spaceShort("d", 3*GiB, 1000*GiB, 0), spaceShort("d", GiB/10, GiB, 0)); err != nil {
+	if err := errors.Join(spaceShort("d", 3*GiB, 1000*GiB, 0), spaceShort("d", GiB/10, GiB, 0)); err != nil {
 		t.Error(err)
 	}
-	if memoryShort(7*GiB, 8*GiB) == nil || spaceShort("d", 9*GiB, 100*GiB, 8*GiB) == nil {
+	for used, want := range map[uint64][2]bool{75: {false, false}, 80: {false, true}, 81: {true, true}} {
+		if u := (Use{Used: used, Limit: 100}); want != [2]bool{u.Short(false), u.Short(true)} {
+			t.Errorf("%d %% of the memory: want %v", used, want)
+		}
+	}
+	if spaceShort("d", 9*GiB, 100*GiB, 8*GiB) == nil {
 		t.Error("a shortage is not seen")
 	}
 }

@@ -12,11 +12,12 @@ const (
 	Space       Kind = "space"
 	KeyFile     Kind = "key-file"
 
-	Changelog  Kind = "changelog"
-	Image      Kind = "image"
-	ImageFetch Kind = "image-fetch"
-	Prune      Kind = "prune"
-	History    Kind = "history"
+	MemoryLimit Kind = "memory-limit"
+	Changelog   Kind = "changelog"
+	Image       Kind = "image"
+	ImageFetch  Kind = "image-fetch"
+	Prune       Kind = "prune"
+	History     Kind = "history"
 
 	ClusterNetwork Kind = "cluster-network"
 
@@ -54,7 +55,11 @@ const (
 // all has causes before their consequences.
 var all = []check{
 	{kind: Memory, text: "is running out of memory",
-		remedy: "Give its host or cgroup more before the kernel kills it. A master needs memory for each file, also in the trash."},
+		remedy: "Give its host or cgroup more. A master needs memory for each file, also in the trash and in snapshots, " +
+			"and refuses new files at master.memory-limit; any other daemon is killed by the kernel."},
+	{kind: MemoryLimit, text: "refuses new files, clones and snapshots",
+		remedy: "Remove files or snapshots, and run 'varve trash purge'. Or restart the master that is named with more " +
+			"memory, and with a higher master.memory-limit if that is set."},
 	{kind: Descriptors, text: "has run out of file descriptors",
 		remedy: "It accepts no connections. Raise its limit of open files (LimitNOFILE)."},
 	{kind: Space, text: "is running out of disk space",

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,18 +34,27 @@ func Poll(stop <-chan struct{}, look func()) {
 
 // Process makes the checks of every daemon, and returns the bytes of memory that the process has, resident or swapped.
 // keys may be nil.
-func (s *Set) Process(keys *auth.Keyring) (used uint64) {
+func (s *Set) Process(keys *auth.Keyring) (used uint64) { return s.Master(keys, nil) }
+
+// Master is Process for a daemon whose metadata has a memory limit. metadata may be nil.
+func (s *Set) Master(keys *auth.Keyring, metadata *Use) (used uint64) {
 	if keys != nil {
 		s.Trouble(KeyFile, keys.Now().Files.Trouble)
 	}
 	s.Report(Descriptors, NoDescriptors())
 	used, _ = sumOf("/proc/self/status", "VmRSS", "VmSwap")
+	process := Use{Used: used, Limit: uint64(memory.Available())}
 	if free, ok := sumOf("/proc/meminfo", "MemAvailable"); ok {
-		limit := min(used+free, uint64(memory.Available()))
-		// In between it stays as it is: the garbage collector's cycle must not make it flap.
-		if err := memoryShort(used, limit); err != nil || used <= limit/4*3 {
-			s.Report(Memory, err)
-		}
+		process.Limit = min(process.Limit, used+free)
+	}
+	process.Text = fmt.Sprintf("it has %s of the %s that it can get", units.Bytes(used), units.Bytes(process.Limit))
+	switch was := slices.ContainsFunc(s.Failures(), func(f Failure) bool { return f.Kind == Memory }); {
+	case process.Short(was):
+		s.Trouble(Memory, process.Text)
+	case metadata != nil && metadata.Short(was):
+		s.Trouble(Memory, metadata.Text)
+	default:
+		s.Report(Memory, nil)
 	}
 	return used
 }
@@ -89,12 +99,16 @@ func NoDescriptors() error {
 	return nil
 }
 
-// memoryShort wants a fifth of the limit free: a master copies what changes while it writes an image.
-func memoryShort(used, limit uint64) error {
-	if used <= limit/5*4 {
-		return nil
-	}
-	return fmt.Errorf("it has %s of the %s that it can get", units.Bytes(used), units.Bytes(limit))
+// Use is how much of a limit of memory is used, in bytes.
+type Use struct {
+	Used, Limit uint64
+	Text        string // says so
+}
+
+// Short reports whether less than a fifth is free, or a quarter if memory was short before: the garbage collector's
+// cycle must not make a check flap.
+func (u Use) Short(before bool) bool {
+	return u.Used > u.Limit/5*4 || before && u.Used > u.Limit/4*3
 }
 
 // spaceShort wants room for the next image, and a twentieth of the disk, up to 2 GiB, for the changelog.

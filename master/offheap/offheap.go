@@ -50,6 +50,16 @@ func (m *Memory) Get() []byte {
 	return b
 }
 
+// Clear gives the memory of all blocks back to the kernel now. They stay mapped, and read as zeros.
+func (m *Memory) Clear() {
+	if m.blocks == nil {
+		return
+	}
+	for _, b := range m.blocks.list {
+		_ = unix.Madvise(b, unix.MADV_DONTNEED) // if it fails, the memory goes with the mapping
+	}
+}
+
 // spare is a block whose memory the kernel has given already. Giving and clearing
 // it takes a millisecond or two, which the owner of a growing table, who serves
 // others or reads an image, does better things with.

@@ -31,3 +31,13 @@ func TestGet(t *testing.T) {
 		}
 	}
 }
+
+func TestClear(t *testing.T) {
+	var m Memory
+	m.Clear()
+	b := m.Get()
+	b[Block-1] = 1
+	if m.Clear(); b[Block-1] != 0 {
+		t.Error("the block has kept its pages")
+	}
+}

@@ -26,7 +26,7 @@ func all() []aimed {
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
 		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
 		publishMutations, lastMutations, keptMutations, cacheMutations, nameMutations, rareMutations, walMutations, ssdMutations,
-		lostLogMutations, absenceMutations, shutdownMutations)
+		lostLogMutations, absenceMutations, memoryMutations, shutdownMutations)
 }
 
 // failoverMutations break what keeps two masters from serving at once, and

@@ -152,7 +152,7 @@ func explain(err error) error {
 	const kept = "; what has arrived is kept"
 	switch code := status.CodeOf(err); code {
 	case status.NoSpace:
-		return status.Errorf(code, "the target is full (%s): add disks or remove snapshots there"+kept, status.DetailOf(err))
+		return status.Errorf(code, "the target is full (%s): add disks or memory, or remove snapshots there"+kept, status.DetailOf(err))
 	case status.QuotaExceeded:
 		return status.Errorf(code, "a quota of the target is used up (%s): raise it with 'varve quota'"+kept, status.DetailOf(err))
 	}

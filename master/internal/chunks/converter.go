@@ -234,6 +234,11 @@ func (c *Converter) retry(k *candidate) {
 
 // start asks placement for a conversion, and carries that out.
 func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placement.Verdict {
+	if !info.Coded && c.host.CheckMemory(0) != nil { // each part takes as much memory as a chunk
+		delete(c.preempted, k.id)
+		c.backlog.shelve(k, c.host.Now().Add(recallEvery))
+		return placement.NoPlace
+	}
 	from := c.recoder.source(info)
 	if !Readable(&from) || !info.Bare && len(c.replicas.Valid(k.id)) == 0 || c.replicas.plan.Healing().Incomplete(k.id) {
 		k.unplaced = true

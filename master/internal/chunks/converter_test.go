@@ -37,6 +37,17 @@ func TestChunkIsCodedWhenItHasRested(t *testing.T) {
 	}
 }
 
+func TestNothingIsCodedWhileMemoryIsFull(t *testing.T) {
+	c := codingCluster(t, 7, "", "ec(4,2)")
+	ino := c.written(fileSize)
+	c.host.NoMemory = status.NoSpace
+	c.pass(2 * stripeDelay)
+	c.wantCopies(ino, 3)
+	c.host.NoMemory = nil
+	c.pass(recallEvery + time.Second)
+	c.wantStripe(ino, ec42)
+}
+
 // Each step of the scan has placement look again at a chunk that cannot be coded and lacks a copy. That is no repair
 // for which others would have to wait.
 func TestConversionBesideAChunkThatCannotBeCoded(t *testing.T) {

@@ -47,6 +47,8 @@ type Host interface {
 
 	// MastersHave reports whether every master that may come to lead has the features.
 	MastersHave(f wire.Features) bool
+	// CheckMemory returns status.NoSpace if the masters' memory is full, or has no room for so many more files or chunks.
+	CheckMemory(inodes uint64) error
 	// Record adds an event to the log of events, which sets its number and time. Only the leader records.
 	Record(e wire.Event)
 }

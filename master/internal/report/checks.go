@@ -37,8 +37,12 @@ func (f *findings) failing(daemon, server string, failures []checks.Failure) {
 			continue
 		}
 		text, remedy := c.Explain()
+		level := wire.LevelWarning
+		if c.Kind == checks.MemoryLimit {
+			level = wire.LevelRisk
+		}
 		f.add(wire.Problem{
-			Kind: "check-" + string(c.Kind), Level: wire.LevelWarning, Text: daemon + " " + text + ".", Remedy: remedy,
+			Kind: "check-" + string(c.Kind), Level: level, Text: daemon + " " + text + ".", Remedy: remedy,
 			Server: server, Disk: c.Disk,
 		})
 	}

@@ -111,9 +111,9 @@ func (k *Keeper) checkRoom(op *state.CreateSnap, extra bool) error {
 		return status.Limitf(status.NoSpace, "the snapshots of the directory have saved %d versions, and its limit is "+
 			"%d; remove some, or raise it with 'varve snap limit'", r.Versions, r.Limit)
 	case extra:
-		return cmp.Or(roomForExtra(k.snaps.OfRoot(op.Root)), k.host.CanSnap())
+		return cmp.Or(roomForExtra(k.snaps.OfRoot(op.Root)), k.host.CanSnap(), k.host.CheckMemory(0))
 	}
-	return k.host.CanSnap()
+	return cmp.Or(k.host.CanSnap(), k.host.CheckMemory(0))
 }
 
 // next starts the first snapshot that a root wants, unless one is being taken.

@@ -74,6 +74,11 @@ func (m *Manager) continueCopy() {
 	case c.Landing:
 		m.dropLeftovers()
 		return
+	case c.Failed == status.OK:
+		if err := m.host.CheckMemory(0); err != nil || m.linking {
+			m.giveUp(err)
+			return
+		}
 	}
 	if m.inFlight < maxInFlight {
 		m.inFlight++
@@ -97,6 +102,24 @@ func (m *Manager) continueCopy() {
 			}
 		})
 	}
+}
+
+// giveUp has an incomplete copy discarded, unless that is being logged. Steps that are in flight may complete it, so
+// no linker must start meanwhile.
+func (m *Manager) giveUp(why error) {
+	if m.linking {
+		return
+	}
+	m.linking = true
+	m.host.Log(&state.SnapshotEnd{Drop: true}, func(_ state.Result, err error) {
+		if err != nil {
+			return // the next leader decides
+		}
+		if m.current != nil {
+			m.current.finish(0, why)
+		}
+		m.nextChange()
+	})
 }
 
 // dropLeftovers goes on discarding a merge of which a part has landed. Mounts may have its files open or cached by

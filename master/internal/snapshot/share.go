@@ -66,6 +66,9 @@ func (s *share) op(c pipeline.Pending) (state.Op, error) {
 	if op == nil || err != nil {
 		return nil, err
 	}
+	if err := m.host.CheckMemory(0); err != nil {
+		return nil, err
+	}
 	if err := m.quotas.ReserveGrowth(c, s.to, m.st.ShareGrowth(op)); err != nil {
 		return nil, err
 	}

@@ -58,7 +58,7 @@ type Manager struct {
 
 	pace     pacer
 	inFlight int  // steps of the copy in the changelog
-	linking  bool // a change has begun that links the complete copy, or drops its leftovers
+	linking  bool // a change has begun that links the complete copy, drops its leftovers, or gives a copy up
 	closed   bool
 
 	room []func() // releases what a merge in steps has reserved in quotas
@@ -122,6 +122,11 @@ func (m *Manager) Resume() {
 		return
 	}
 	m.current = r
+	below, _ := m.st.Counters(r.source) // zero in a snapshot: that copy ends when the memory is full
+	if err := m.host.CheckMemory(below.Inodes); err != nil {
+		r.finish(0, err)
+		return
+	}
 	if r.source.ReadOnly() {
 		r.startFromSnap()
 		return

@@ -133,6 +133,30 @@ func TestBarrier(t *testing.T) {
 	}
 }
 
+// Memory ends after each step of a copy in turn. The copy is then either complete, or gone.
+func TestCopyEndsWithTheMemory(t *testing.T) {
+	for steps, made := 0, false; !made; steps++ {
+		f := newFixture(t)
+		for i := range 6 * minStep {
+			f.Create(fmt.Sprint("src/", i), 0, 0)
+		}
+		before, o := f.State.Totals().Inodes, f.take("copy")
+		for range steps {
+			f.Step()
+		}
+		f.NoMemory = status.NoSpace
+		f.Run()
+		if made = o.err == nil; made && steps < 3 || f.copying() {
+			t.Fatalf("after %d steps: %v; still copying: %v", steps, o.err, f.copying())
+		}
+		if !made && (!errors.Is(o.err, status.NoSpace) || f.State.Totals().Inodes != before) {
+			t.Fatalf("after %d steps: %v, with %d inodes in place of %d", steps, o.err, f.State.Totals().Inodes, before)
+		}
+		f.NoMemory = nil
+		f.take("next").want(nil)
+	}
+}
+
 func TestBarrierIsLiftedForSlowMount(t *testing.T) {
 	f := newFixture(t)
 	o := f.take("copy")

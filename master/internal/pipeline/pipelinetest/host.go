@@ -26,6 +26,7 @@ const Session = 1
 // Host queues all that a part asks for; nothing happens before Run.
 type Host struct {
 	Unconfirmed time.Duration // the part of Now that is a step of the clock
+	NoMemory    error         // what CheckMemory returns
 
 	T     testing.TB
 	State *state.State
@@ -86,6 +87,9 @@ func (h *Host) Waits() *wait.Table { return h.waits }
 
 // MastersHave implements pipeline.Host.
 func (h *Host) MastersHave(f wire.Features) bool { return h.Lacks&f == 0 }
+
+// CheckMemory implements pipeline.Host.
+func (h *Host) CheckMemory(uint64) error { return h.NoMemory }
 
 // Record implements pipeline.Host.
 func (h *Host) Record(e wire.Event) { h.Events = append(h.Events, e) }
