@@ -65,7 +65,7 @@ quick:
 # which their comments name. The machine must be idle.
 SOAK    := tests test-systemd torment mutate site
 LONGER  := sim test-ha isize linear restarts fairness torment-ec torment-filled torture power-cuts scale migration aged \
-           scale-placement drains test-balance rekey twins limits fuzz test-race test-csi upgrades \
+           scale-placement drains test-balance rekey twins limits full-masters fuzz test-race test-csi upgrades \
            stripes snap-readers two-sites test-autofs test-vm test-exports test-import test-gateways test-kubernetes test-kubelet
 PARTS   ?= $(SOAK)
 MINUTES ?= 0
@@ -190,6 +190,13 @@ test-autofs: needs
 # Fills small clusters, adds a chunkserver, and measures what rebalancing moves.
 test-balance: needs
 	$(FULL) VARVE_BALANCE=1 $(GOTEST) -count=1 -v -run '^TestRebalancing$$' ./test/system
+
+# Fills three masters with files, each in a cgroup of MASTER_MIB; as root. They must refuse more and live through images,
+# a failover and a restart, and take files again after a purge. Prints their peaks of memory.
+MASTER_MIB ?= 1024
+.PHONY: full-masters
+full-masters: needs
+	VARVE_MASTER_MIB=$(MASTER_MIB) $(GOTEST) -count=1 -timeout 2h -v -run '^TestMastersInCgroups$$' ./test/system
 
 # Compares the exports with those of a real MooseFS 3, whose packages must be installed. REWRITE=1 records its answers.
 test-exports: needs

@@ -32,7 +32,11 @@ func limitMemory(t *testing.T, limit int) *memoryGroup {
 	t.Helper()
 	g, root, file := &memoryGroup{}, "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
 	if b, err := os.ReadFile("/sys/fs/cgroup/cgroup.subtree_control"); err == nil && strings.Contains(string(b), "memory") {
-		g.v2, root, file = true, "/sys/fs/cgroup", "memory.max"
+		g.v2, root, file = true, "/sys/fs/cgroup", "memory.max" // a group with processes cannot limit groups below it
+	} else if own, err := os.ReadFile("/proc/self/cgroup"); err == nil {
+		_, path, _ := strings.Cut(string(own), ":memory:")
+		path, _, _ = strings.Cut(path, "\n")
+		root = filepath.Join(root, path)
 	}
 	dir, err := os.MkdirTemp(root, "varve-test-")
 	if err != nil {
