@@ -196,7 +196,8 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	}
 	c.ses = session.New(c.sessionConfig(), sessionOwner{c})
 	c.reporter.Call = c.ses.Try
-	if state.Inherited() {
+	inherited := state.Inherited()
+	if inherited {
 		err = c.succeed(ctx)
 	} else if err = c.openEarly(ctx); err == nil {
 		err = c.ses.Open(ctx)
@@ -206,7 +207,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		c.early.close(!state.Inherited())
 		return nil, err
 	}
-	c.openMarks()
+	c.openMarks(!inherited)
 	c.gauges(cfg.Metrics)
 	c.startWorkers()
 	return c, nil
@@ -336,7 +337,7 @@ func (c *Client) stop() {
 	halt(c, nil)
 	c.wg.Wait()
 	if marks := c.marks.Swap(nil); marks != nil {
-		_ = marks.Close() // the next mount removes what is left
+		marks.Close()
 	}
 }
 

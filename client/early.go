@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/internal/optim"
@@ -19,7 +20,7 @@ import (
 // made. Nobody else can see the directory before W was recalled, and a recall is
 // answered when all of its changes have been logged by the master. fsync of a
 // file or directory waits for that, too. When this process is killed, the next
-// one reads the intent log and finishes (see intents.go); when the whole machine
+// one reads the intent log and finishes (see resume.go); when the whole machine
 // dies, changes of the last moment may be lost unless they were synced, as in any
 // file system.
 //
@@ -38,10 +39,14 @@ type change struct {
 type early struct {
 	c         *Client
 	wake      chan struct{}
-	hurry     chan struct{} // somebody waits
-	deferring chan struct{} // changes wait for writes
+	hurry     chan struct{}    // somebody waits
+	deferring chan struct{}    // changes wait for writes
+	disk      statefile.Health // of the intent log; while it fails, every change waits for the master
+	opened    chan error       // takes the outcome of the first attempt to get an intent log
 
 	mu      sync.Mutex
+	session uint64 // that begin has been told of
+	cluster string
 	queue   *meta.Queue[*change]
 	file    *intentFile        // nil: every change waits for the master
 	alone   map[*node]struct{} // with W that no Commit will give back, pinned
@@ -50,51 +55,18 @@ type early struct {
 }
 
 func newEarly(c *Client) *early {
-	return &early{
+	e := &early{
 		c: c, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), deferring: make(chan struct{}, 1),
-		queue: meta.NewQueue[*change](), alone: make(map[*node]struct{}),
+		queue: meta.NewQueue[*change](), alone: make(map[*node]struct{}), opened: make(chan error, 1),
 	}
-}
-
-// openEarly opens the intent log and finishes what a killed process has left in
-// it. Without a log every change waits for the master.
-func (c *Client) openEarly(ctx context.Context) error {
-	c.early = newEarly(c)
-	if c.cfg.Intents == "" || c.cfg.ReadOnly {
-		return nil
-	}
-	log, err := c.takeIntents(ctx)
-	if log == nil {
-		return err
-	}
-	if err := c.identity.keepKey(log); err != nil {
-		log.close()
-		c.log.Warn("changes of names will wait for the master", "err", err)
-		return nil
-	}
-	c.early.file, c.early.queue.Log = log, log.Intents
-	c.ses.SaveIntents(log.path)
-	return nil
-}
-
-// close closes the intent log; clean: nothing in it will be needed again.
-func (e *early) close(clean bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.file == nil {
-		return
-	}
-	if clean {
-		e.file.Begin(0, "")
-		e.c.identity.dropKey(e.file)
-	}
-	e.file.close()
-	e.file, e.queue.Log = nil, nil
+	e.disk.Changed = e.diskChanged
+	return e
 }
 
 // ready says whether another change can be made early.
 func (e *early) ready() bool {
-	if _, changing := e.c.policy.rule(); changing || e.c.cfg.disabled.Has(optim.Async) || !e.c.Defers() {
+	_, changing := e.c.policy.rule()
+	if changing || e.c.cfg.disabled.Has(optim.Async) || !e.c.Defers() || e.disk.Failing() {
 		return false
 	}
 	e.mu.Lock()
@@ -249,7 +221,7 @@ func (e *early) concerns(dir *node, name string) bool {
 func (e *early) begin(session uint64, cluster string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.file == nil {
+	if e.session, e.cluster = session, cluster; e.file == nil {
 		return
 	}
 	e.file.Begin(session, cluster)
@@ -292,7 +264,7 @@ func (e *early) lost() {
 func (e *early) wanted() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.file != nil && !e.c.cfg.disabled.Has(optim.Async)
+	return e.file != nil && !e.disk.Failing() && !e.c.cfg.disabled.Has(optim.Async)
 }
 
 // note writes a change that goes with a Commit into the intent log.

@@ -384,8 +384,8 @@ func TestTwiceMounted(t *testing.T) {
 	next := cl.connect(own)
 	wantChanges(t, next, dirA, namesA)
 	wantChanges(t, next, dirB, namesB)
-	if third := cl.connect(own); third.early.file.file.Name() != path+".1" {
-		t.Errorf("%s is made although a finished log is free", third.early.file.file.Name())
+	if third := cl.connect(own); third.early.file.copy.Path != path+".1" {
+		t.Errorf("%s is made although a finished log is free", third.early.file.copy.Path)
 	}
 }
 

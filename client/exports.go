@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"crypto/ed25519"
 	"errors"
@@ -85,8 +86,8 @@ type leftBehind struct {
 func (l leftBehind) Reload() *auth.File { return l.file }
 
 // predecessor is the credential with which to finish the session in the intent log.
-func (id *identity) predecessor(log *intentFile) session.Credential {
-	seed, err := os.ReadFile(log.path + keySuffix)
+func (id *identity) predecessor(log string) session.Credential {
+	seed, err := os.ReadFile(log + keySuffix)
 	if id.enrolled == nil || err != nil || len(seed) != ed25519.SeedSize {
 		return id
 	}
@@ -96,20 +97,23 @@ func (id *identity) predecessor(log *intentFile) session.Credential {
 }
 
 // keepKey leaves an enrolled key to the next process, when the intent log has nothing of the last one. id may be nil.
-func (id *identity) keepKey(log *intentFile) error {
+func (id *identity) keepKey(log string) error {
 	if id == nil || id.enrolled == nil {
 		return nil
 	}
 	seed := id.enrolled.file.Key.Seed()
-	return os.WriteFile(log.path+keySuffix, seed[:], 0o600)
+	if kept, _ := os.ReadFile(log + keySuffix); bytes.Equal(kept, seed[:]) { // a full disk would not take it again
+		return nil
+	}
+	return os.WriteFile(log+keySuffix, seed[:], 0o600)
 }
 
 // dropKey removes what keepKey has left. id may be nil.
-func (id *identity) dropKey(log *intentFile) {
+func (id *identity) dropKey(log string) {
 	if id == nil || id.enrolled == nil {
 		return
 	}
-	if err := os.Remove(log.path + keySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(log + keySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 		id.c.log.Warn("the key of the mount stays on the disk", "err", err)
 	}
 }

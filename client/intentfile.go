@@ -1,139 +1,236 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/varvefs/varve/client/internal/saved"
+	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/client/meta"
-	"github.com/varvefs/varve/internal/procstatus"
-	"github.com/varvefs/varve/wire"
+	"github.com/varvefs/varve/internal/bounded"
 )
 
-// intentFile is the intent log in a file that is mapped into memory.
+// intentFile is the intent log of this process: shared memory, and the file that names it.
 type intentFile struct {
 	*meta.Intents
-	path string
-	file *os.File
-	mem  []byte
+	memory *statefile.Memory
+	copy   *statefile.File
 }
 
-var errIntentsBusy = errors.New("another process has it")
+// readIntents takes up the intent log in mem.
+func readIntents(mem []byte) (*meta.Intents, error) {
+	log, err := meta.OpenIntents(mem)
+	if boot, unknown := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && unknown == nil {
+		log.SetBoot(string(boot))
+	}
+	return log, err
+}
 
-// openIntents opens or makes an intent log and keeps other processes out.
-func openIntents(path string) (*intentFile, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+func intentsIn(memory *statefile.Memory, err error) (*intentFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	log := &intentFile{path: path, file: f}
-	if err := log.load(); err != nil {
-		log.close()
-		return nil, fmt.Errorf("intent log %s: %w", path, err)
+	log, err := readIntents(memory.Bytes)
+	if err != nil {
+		memory.Detach()
+		return nil, err
 	}
-	return log, nil
+	log.SetHandle(string(memory.Handle))
+	return &intentFile{Intents: log, memory: memory}, nil
 }
 
-// claimIntents is openIntents that a killed process does not keep out.
-func claimIntents(path string) (*intentFile, error) {
-	log, err := openIntents(path)
-	switch {
-	case !errors.Is(err, errIntentsBusy):
-		return log, err
-	case procstatus.LockedByDying(path):
-		return seizeIntents(path, 0)
-	}
-	return openIntents(path) // it may just have ended
+func newIntents() (*intentFile, error) { return intentsIn(statefile.NewMemory(meta.IntentsSize)) }
+
+func attachIntents(h statefile.Handle) (*intentFile, error) {
+	return intentsIn(statefile.Attach(h, meta.IntentsSize))
 }
 
-// seizeIntents opens the intent log of a session whose process was killed. If that lingers with its flock, a copy
-// takes the place of the file. Session 0 stands for any.
-func seizeIntents(path string, session uint64) (*intentFile, error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+// importIntents makes an intent log with the changes in a file of 0.6.0.
+func importIntents(path string) (*intentFile, error) {
+	text, err := bounded.Call(func() ([]byte, error) { return os.ReadFile(path) })
 	if err != nil {
 		return nil, err
 	}
-	log := &intentFile{path: path, file: f}
-	locked := log.lock()
-	if err := log.mmap(); err != nil {
-		log.close()
-		return nil, fmt.Errorf("intent log %s: %w", path, err)
+	memory, err := statefile.NewMemory(meta.IntentsSize)
+	if err == nil {
+		copy(memory.Bytes, text)
 	}
-	id, list, damage := log.Pending()
-	if session != 0 && id != session {
-		log.close()
-		return nil, fmt.Errorf("intent log %s: it is that of session %d", path, id)
-	}
-	if !locked && damage == nil {
-		if copied := log.replace(id, list); copied != nil {
-			log.close()
-			return copied, nil
+	return intentsIn(memory, err)
+}
+
+// leftIntents is the intent log of a process that has ended.
+type leftIntents struct {
+	*meta.Intents // nil: the file is empty
+	file          *os.File
+	memory        *statefile.Memory // nil: Intents is what the file has
+}
+
+// claimIntents reads an intent log and keeps other processes out.
+func claimIntents(path string, create bool) (*leftIntents, error) {
+	f, err := statefile.Claim(path)
+	if errors.Is(err, os.ErrNotExist) && create {
+		if err = makeEmpty(path); err == nil {
+			f, err = statefile.Claim(path)
 		}
 	}
+	if err != nil {
+		return nil, err
+	}
+	log := &leftIntents{file: f}
+	if err := log.read(); err != nil {
+		return nil, errors.Join(fmt.Errorf("intent log %s: %w", path, err), f.Close())
+	}
 	return log, nil
 }
 
-// replace puts a new file with these changes in the place of the log. It returns nil if it cannot.
-func (l *intentFile) replace(session uint64, list []wire.Message) *intentFile {
-	temporary := l.path + ".new"
-	_ = os.Remove(temporary) // of a successor that was killed, too
-	defer os.Remove(temporary)
-	next, err := openIntents(temporary)
-	if err != nil {
-		return nil
-	}
-	if l.Rebooted() {
-		list = beforePublishing(list)
-	}
-	next.Begin(session, l.Cluster())
-	for _, m := range list {
-		next.Add(m)
-	}
-	if next.path = l.path; os.Rename(temporary, l.path) != nil {
-		next.close()
-		return nil
-	}
-	return next
-}
-
-func (l *intentFile) lock() bool {
-	return unix.Flock(int(l.file.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil
-}
-
-func (l *intentFile) load() error {
-	if !l.lock() {
-		return errIntentsBusy
-	}
-	return l.mmap()
-}
-
-func (l *intentFile) mmap() (err error) {
-	fd := int(l.file.Fd())
-	// Without blocks behind it a page of the mapping would kill the process when the disk is full.
-	err = unix.EINTR
-	for err == unix.EINTR { // tmpfs minds every signal, as those of Go's own
-		err = unix.Fallocate(fd, 0, 0, meta.IntentsSize)
-	}
-	if err != nil {
-		return fmt.Errorf("no room for %d MiB: %w", meta.IntentsSize>>20, err)
-	}
-	if l.mem, err = unix.Mmap(fd, 0, meta.IntentsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED); err != nil {
+func makeEmpty(path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if l.Intents, err = meta.OpenIntents(l.mem); err != nil {
+	f, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
 		return err
 	}
-	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
-		l.SetBoot(string(boot))
-	}
-	return nil
+	return f.Close()
 }
 
-func (l *intentFile) close() {
-	if l.mem != nil {
-		_ = unix.Munmap(l.mem)
+func (l *leftIntents) read() error {
+	if info, err := l.file.Stat(); err != nil || info.Size() == 0 {
+		return err
 	}
-	_ = l.file.Close()
+	mem := make([]byte, meta.IntentsSize)
+	_, err := l.file.ReadAt(mem, 0)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	if l.Intents, err = readIntents(mem); err != nil {
+		return err
+	}
+	current, err := attachIntents(statefile.Handle(l.Handle()))
+	if errors.Is(err, statefile.ErrGone) {
+		return nil
+	} else if err == nil {
+		l.Intents, l.memory = current.Intents, current.memory
+	}
+	return err
+}
+
+// outdated reports whether the log may lack changes, and have some that are done.
+func (l *leftIntents) outdated() bool { return l.Rebooted() || l.memory == nil && l.Handle() != "" }
+
+// release gives the memory up.
+func (l *leftIntents) release(finished bool) {
+	if l.memory == nil {
+		return
+	}
+	if finished {
+		l.memory.Remove()
+	}
+	l.memory.Detach()
+}
+
+// openEarly opens the intent log and finishes what a killed process has left in it. If the disk fails, that happens
+// when it works again. Until then every change waits for the master.
+func (c *Client) openEarly(ctx context.Context) error {
+	c.early = newEarly(c)
+	c.early.seekLog(ctx)
+	return <-c.early.opened
+}
+
+// seekLog tries to get an intent log until the client ends. The client does not wait for its goroutine, which may hang.
+func (e *early) seekLog(first context.Context) {
+	c := e.c
+	if c.cfg.Intents == "" || c.cfg.ReadOnly {
+		e.announce(nil)
+		return
+	}
+	log, err := newIntents()
+	if err != nil {
+		e.disk.Set(err)
+		return
+	}
+	go func() {
+		for ctx := first; c.ctx.Err() == nil; ctx = c.ctx {
+			file, err := c.takeIntents(ctx)
+			if file != nil && c.spawn(func() {
+				e.install(log, file.Name(), file, false)
+				e.flush()
+				e.announce(nil)
+			}) {
+				return
+			}
+			_ = file.Close() // it may be nil
+			e.announce(err)
+			c.sleep(c.ctx, statefile.RetryPause)
+		}
+		log.memory.Remove()
+		log.memory.Detach()
+	}()
+}
+
+func (e *early) announce(err error) {
+	select {
+	case e.opened <- err:
+	default:
+	}
+}
+
+// diskChanged is statefile.Health.Changed.
+func (e *early) diskChanged(err error) {
+	if err == nil {
+		e.c.log.Info("the intent log can be written again")
+		return
+	}
+	e.c.log.Warn("changes of names will wait for the master until the intent log can be written; repair its disk, "+
+		"or set mount.state to a directory of your own", "path", e.c.cfg.Intents, "err", err)
+	e.announce(nil)
+}
+
+// install makes log the intent log, and empties it unless it is to be replayed. claimed may be nil.
+func (e *early) install(log *intentFile, path string, claimed *os.File, replay bool) {
+	e.c.ses.SaveOrigin(func(o *saved.Origin) { o.Intents, o.IntentsMemory = path, log.memory.Handle })
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !replay {
+		log.Begin(e.session, e.cluster)
+	}
+	log.copy = statefile.Start(statefile.Config{
+		Path: path, Memory: log.memory, Health: &e.disk, Claimed: claimed,
+		Prepare: func() error { return e.c.identity.keepKey(path) },
+		Changes: func(all bool, put func(int, []byte)) {
+			e.mu.Lock()
+			defer e.mu.Unlock()
+			log.Changes(all, put)
+		},
+	})
+	log.Touched, e.file, e.queue.Log = log.copy.Touch, log, log.Intents
+}
+
+// flush brings the file of the intent log up to date, unless its disk fails.
+func (e *early) flush() {
+	e.mu.Lock()
+	log := e.file
+	e.mu.Unlock()
+	if log != nil {
+		log.copy.Flush()
+	}
+}
+
+// close closes the intent log; clean: nothing in it will be needed again.
+func (e *early) close(clean bool) {
+	var finish func()
+	e.mu.Lock()
+	log := e.file
+	if e.file, e.queue.Log = nil, nil; log != nil && clean {
+		log.Begin(0, "")
+		finish = func() { e.c.identity.dropKey(log.copy.Path) }
+	}
+	e.mu.Unlock()
+	if log != nil {
+		log.copy.Close(finish)
+	}
 }

@@ -3,29 +3,34 @@ package client
 import (
 	"context"
 	"errors"
+	"os"
 
 	"github.com/varvefs/varve/client/internal/saved"
+	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/bounded"
 )
 
 // After the end of a mount no fsync of it can report a loss. So Close names the files in the log, and marks in
 // Config.StateDir pass them on to the next mount, also if all processes are killed.
 
-// openMarks begins the marks of this process, and takes over those of earlier mounts. Nothing is written yet.
-func (c *Client) openMarks() {
+// openMarks begins the marks of this process, and takes over those of earlier mounts. Nothing is written yet. With wait
+// it returns when that is done or the disk hangs.
+func (c *Client) openMarks(wait bool) {
 	if c.state == nil || c.cfg.StateDir == "" {
 		return
 	}
-	marks, err := saved.NewMarks(c.cfg.StateDir, c.ses.Cluster(), c.cfg.Mount, c.cfg.State)
-	if err == nil {
-		err = c.fillMarks(marks)
-	}
+	disk := &statefile.Health{Changed: func(err error) {
+		if err != nil && !errors.Is(err, os.ErrPermission) && !c.ReadOnly() { // the intent log warns of the former
+			c.log.Warn("the next mount may not report what this one loses; see the setting mount.state", "err", err)
+		}
+	}}
+	marks, err := saved.NewMarks(c.cfg.StateDir, c.ses.Cluster(), c.cfg.Mount, c.cfg.State, c.state.Origin().MarksMemory)
 	if err != nil {
-		c.log.Warn("fsync may not report what an earlier mount has lost; see the setting mount.state", "err", err)
+		disk.Set(err)
+		return
 	}
-}
-
-func (c *Client) fillMarks(marks *saved.Marks) error {
+	c.ses.SaveOrigin(func(o *saved.Origin) { o.MarksMemory = marks.Handle() })
 	c.marks.Store(marks)
 	for _, n := range c.table.all() {
 		n.mu.Lock()
@@ -33,7 +38,23 @@ func (c *Client) fillMarks(marks *saved.Marks) error {
 		n.mu.Unlock()
 		n.unpin()
 	}
-	earlier, err := marks.Earlier()
+	marks.DropInherited()
+	publish := func() {
+		earlier, err := bounded.Call(marks.Earlier)
+		if err != nil && !errors.Is(err, os.ErrPermission) {
+			c.log.Warn("fsync may not report what an earlier mount has lost; see the setting mount.state", "err", err)
+		}
+		c.takeMarks(earlier.Inodes)
+		marks.Publish(earlier, disk)
+		marks.Flush()
+	}
+	if wait || !c.spawn(publish) {
+		publish()
+	}
+}
+
+// takeMarks makes the losses of earlier mounts those of this one.
+func (c *Client) takeMarks(earlier []inode.Ino) {
 	for _, ino := range earlier {
 		c.withNode(ino, func(n *node) {
 			if !n.loss.unreported() {
@@ -49,15 +70,12 @@ func (c *Client) fillMarks(marks *saved.Marks) error {
 			n.unpin()
 		}
 	})
-	return errors.Join(err, marks.Publish())
 }
 
 // keepMarks lets the marks count after a reboot, too.
 func (c *Client) keepMarks() {
 	if marks := c.marks.Load(); marks != nil {
-		if err := marks.Keep(); err != nil {
-			c.log.Warn("after a reboot the next mount may not name files with lost writes", "err", err)
-		}
+		marks.Keep()
 	}
 }
 

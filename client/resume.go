@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
+	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -20,69 +23,79 @@ var errForeign = errors.New("it has changes of a killed process that was a mount
 // mostIntentLogs bounds the intent logs of one mount point. It needs several when a container keeps an old mount alive.
 const mostIntentLogs = 64
 
-// takeIntents finishes all intent logs of the mount point that no living process has, and returns the first of them,
-// or a new one. It returns nil without an error if the mount has to do without.
-func (c *Client) takeIntents(ctx context.Context) (own *intentFile, _ error) {
+// takeIntents finishes all intent logs of the mount point that no living process has, and returns the first of their
+// files, or a new one. Without a file and an error, early.disk says why.
+func (c *Client) takeIntents(ctx context.Context) (own *os.File, _ error) {
+	disk, why := &c.early.disk, error(statefile.ErrBusy)
 	for i := range mostIntentLogs {
 		path := c.cfg.Intents
 		if i > 0 {
 			path = fmt.Sprintf("%s.%d", path, i)
 		}
-		_, missing := os.Stat(path)
-		if own != nil && missing != nil {
+		var log *leftIntents
+		var err error
+		disk.Watch(func() { log, err = claimIntents(path, own == nil) })
+		switch {
+		case errors.Is(err, statefile.ErrBusy), own != nil && errors.Is(err, os.ErrNotExist):
+			continue
+		case err != nil && own == nil:
+			disk.Set(err)
+			return nil, nil
+		case err != nil:
+			c.log.Warn("an intent log cannot be used", "err", err)
 			continue
 		}
-		log, err := claimIntents(path)
-		if err != nil {
-			if !errors.Is(err, errIntentsBusy) {
-				c.log.Warn("an intent log cannot be used", "err", err)
-				if own == nil {
-					break // its directory is full or read-only
-				}
-			}
-			continue
-		}
-		switch err := c.resume(ctx, log); {
+		err = c.resume(ctx, log)
+		switch log.release(err == nil); {
 		case errors.Is(err, errForeign):
 			c.log.Error("an intent log is left as it is", "intent log", path, "err", err)
+			why = err
 		case err != nil:
-			if log.close(); own != nil {
-				own.close()
-			}
+			_, _ = log.file.Close(), own.Close() // own may be nil
 			return nil, err
 		case own == nil:
-			own = log
+			own = log.file
 			continue
 		default:
-			log.Begin(0, "")
-			c.identity.dropKey(log)
+			disk.Watch(func() {
+				_ = log.file.Truncate(0) // else the next mount finds that its session has ended
+				c.identity.dropKey(path)
+			})
 		}
-		log.close()
+		_ = log.file.Close()
 	}
 	if own == nil {
-		c.log.Warn("changes of names will wait for the master: there is no intent log to be had", "path", c.cfg.Intents)
+		disk.Set(why)
 	}
 	return own, nil
 }
 
 // resume finishes what an earlier process at this mount point has left behind
 // when it was killed: see session.Finish.
-func (c *Client) resume(ctx context.Context, log *intentFile) error {
+func (c *Client) resume(ctx context.Context, log *leftIntents) error {
+	if log.Intents == nil {
+		return nil
+	}
 	id, list, err := log.Pending()
 	if err != nil {
 		c.log.Error("the intent log is damaged: changes of the last moment before a crash may be lost", "err", err, "readable", len(list))
 	}
-	if id == 0 {
+	if id == 0 || id == c.ses.ID() {
 		return nil
 	}
-	if safe := beforePublishing(list); log.Rebooted() && len(safe) < len(list) {
+	if log.outdated() {
+		c.log.Warn("only the copy of an intent log is left: changes of the last moment before a crash may be lost", "session", id)
+		list = numbered(list)
+	}
+	if safe := beforePublishing(list); log.outdated() && len(safe) < len(list) {
 		c.log.Error("changes of the last moment before the host went down are lost", "changes", len(list)-len(safe), "first", list[len(safe)])
 		list = safe
 	}
 	left := session.Left{Cluster: log.Cluster(), Session: id, Held: heldBy(list), Changes: list}
 	cfg := c.sessionConfig()
 	if c.identity != nil {
-		cfg.Credential, left.OwnKey = c.identity.predecessor(log), c.identity.enrolled != nil
+		c.early.disk.Watch(func() { cfg.Credential = c.identity.predecessor(log.file.Name()) })
+		left.OwnKey = c.identity.enrolled != nil
 	}
 	err = session.Finish(ctx, cfg, left, func(m wire.Message, err error) {
 		if status.CodeOf(err) == status.Stale || meta.Kinds[m.Kind()].Attrs && gone(err) {
@@ -103,6 +116,12 @@ func (c *Client) resume(ctx context.Context, log *intentFile) error {
 		return err
 	}
 	return nil
+}
+
+// numbered leaves out the changes without a request ID. The master would not recognise one that it has made already, so
+// that it could undo a later one.
+func numbered(list []wire.Message) []wire.Message {
+	return slices.DeleteFunc(list, func(m wire.Message) bool { return m.(reconnect.Change).OnceOf().Seq == 0 })
 }
 
 // beforePublishing cuts changes off at the first rename or link. After a reboot nothing tells whether its bytes were

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -40,9 +41,7 @@ func (c *Client) succeed(ctx context.Context) error {
 	crashed := !state.Suspended.Swap(false)
 	c.kernelInDoubt.Store(crashed)
 	c.readOnly.Store(c.cfg.ReadOnly && !state.Writable.Load())
-	if err := c.inheritIntents(ctx, s); err != nil {
-		return err
-	}
+	c.inheritIntents(s)
 	for _, m := range s.changes {
 		for _, ino := range meta.Kinds[m.Kind()].Parties(m) {
 			s.parties[ino] = true
@@ -85,30 +84,46 @@ func (c *Client) succeed(ctx context.Context) error {
 	return nil
 }
 
-// inheritIntents takes the intent log of the dead process, and reads its changes.
-func (c *Client) inheritIntents(ctx context.Context, s *succession) error {
+// inheritIntents takes the intent log of the dead process, and reads its changes. It waits for no file, unless that
+// process was of 0.6.0 and has crashed.
+func (c *Client) inheritIntents(s *succession) {
 	c.early = newEarly(c)
 	origin := c.state.Origin()
+	c.early.session, c.early.cluster = s.session, origin.Cluster
 	if origin.Intents == "" {
-		return nil
+		c.early.seekLog(c.ctx)
+		return
 	}
-	log, err := seizeIntents(origin.Intents, s.session)
+	log, err := attachIntents(origin.IntentsMemory)
+	switch {
+	case !c.kernelInDoubt.Load():
+		err = nil // it has sent everything
+	case origin.IntentsMemory == "":
+		log, err = importIntents(origin.Intents)
+	}
+	if log != nil && c.kernelInDoubt.Load() {
+		var id uint64
+		if id, s.changes, err = log.Pending(); id != s.session && (id != 0 || origin.IntentsMemory == "") {
+			s.changes, err = nil, fmt.Errorf("it is that of session %d", id)
+		} else if id == 0 { // the process has died in Begin
+			s.changes, err = nil, nil
+		}
+	}
 	if err != nil {
 		c.intentsLost(err)
-		return c.openEarly(ctx)
 	}
-	if _, s.changes, err = log.Pending(); err != nil {
-		c.intentsLost(err)
+	if log == nil {
+		if log, err = newIntents(); err != nil {
+			c.ses.SaveIntents("")
+			c.early.disk.Set(err)
+			return
+		}
 	}
-	c.early.file, c.early.queue.Log = log, log.Intents
-	return nil
+	c.early.install(log, origin.Intents, nil, len(s.changes) > 0)
 }
 
 // intentsLost fails the next fsync of all that the dead process could change without the master.
 func (c *Client) intentsLost(why error) {
-	if !c.kernelInDoubt.Load() {
-		return // it has sent everything
-	}
 	c.log.Error("the intent log is gone or damaged: changes of the last moment before a crash may be lost", "err", why)
 	for _, r := range c.state.Inodes.All() {
 		if inode.Rights(r.Rights)&inode.W != 0 {

@@ -248,7 +248,10 @@ func TestSuccessorWithoutIntentLog(t *testing.T) {
 	noError(t, err)
 	l.proxy.mute.Store(true)
 	made, err := l.OpenDir(bg, mkdir(t, l.Client, d.Ino(), "made"))
-	noError(t, err, os.Remove(l.config.Intents))
+	noError(t, err)
+	l.early.file.memory.Remove()
+	l.kill()
+	l.early.close(false)
 	f, lost := d.file, made.file
 	l.restart(&f, &lost)
 	eventually(t, "both are logged", func() bool { return l.heard.has("path=/mnt/d ") && l.heard.has("inode=%d ", made.Ino()) })

@@ -108,8 +108,17 @@ func (c *Client) Suspend(ctx context.Context) error {
 	times, stop := context.WithTimeout(ctx, deliverPatience)
 	defer stop()
 	c.sendAtimes(times)
+	c.flushCopies()
 	c.state.Session.Suspended.Store(!c.kernelInDoubt.Load())
 	return nil
+}
+
+// flushCopies brings the files of mount.state up to date. A successor of 0.6.0 reads them.
+func (c *Client) flushCopies() {
+	c.early.flush()
+	if marks := c.marks.Load(); marks != nil {
+		marks.Flush()
+	}
 }
 
 // Backlog is a number that changes for as long as Suspend makes progress.

@@ -14,10 +14,10 @@ import (
 )
 
 // Intents is the intent log: the changes that were made here and that the master has not logged yet. It
-// is a ring in a file that is mapped into memory: what is written there survives
-// the death of this process at any moment, and costs no system call. It does not
-// survive the death of the machine for sure, nor need it: changes of the last moment may be lost then
-// unless they were synced, as in any file system.
+// is a ring in shared memory: what is written there survives the death of this process at any moment, and costs no
+// system call. A file has a copy in the same format, which is a moment behind. It does not survive the death of the
+// machine for sure, nor need it: changes of the last moment may be lost then unless they were synced, as in any file
+// system.
 //
 //	0     magic "VARVEINT"
 //	8     u32 version, u32 zero
@@ -25,6 +25,7 @@ import (
 //	24    u64 head: bytes of the ring that are done with
 //	32    u64 tail: bytes of the ring that were written
 //	40    identity of the cluster that the session is of, ended by a zero byte; empty: not known
+//	3968  handle of the shared memory, ended by a zero byte; empty: the file itself was mapped, as up to 0.6.0
 //	4032  boot ID of the host that wrote the changes, ended by a zero byte; empty: not known
 //	4096  the ring, 8 MiB
 //
@@ -34,9 +35,14 @@ import (
 // of the ring. Bit 31 of any other length says that the change is logged, although an earlier one is not. All numbers
 // are little endian. A nil log has no room, and nothing to be done with.
 type Intents struct {
-	mem  []byte
-	ring []byte
-	boot string // of this host; "": not known
+	// Touched, if set, is called after each change.
+	Touched func()
+
+	mem    []byte
+	ring   []byte
+	boot   string // of this host; "": not known
+	handle string
+	copied uint64 // as head and tail are counted: Changes has passed on what is before
 
 	tail  uint64
 	head  uint64
@@ -46,14 +52,14 @@ type Intents struct {
 
 // intentPlace is where a record is in the ring.
 type intentPlace struct {
-	at   int    // of its length
-	end  uint64 // as head and tail are counted
-	done bool
+	at, end uint64 // as head and tail are counted
+	done    bool
 }
 
 const (
 	intentMagic   = "VARVEINT"
 	intentVersion = 1
+	intentHandle  = 3968
 	intentBoot    = 4032
 	intentHeader  = 4096
 	intentRing    = 8 << 20
@@ -92,12 +98,36 @@ func (l *Intents) word(off int) *atomic.Uint64 {
 func (l *Intents) Begin(session uint64, cluster string) {
 	l.word(16).Store(0)
 	clear(l.mem[40:intentHeader])
-	copy(l.mem[40:intentBoot-1], cluster)
+	copy(l.mem[40:intentHandle-1], cluster)
+	copy(l.mem[intentHandle:intentBoot-1], l.handle)
 	copy(l.mem[intentBoot:intentHeader-1], l.boot)
-	l.head, l.tail, l.first, l.open = 0, 0, 0, nil
+	l.head, l.tail, l.copied, l.first, l.open = 0, 0, 0, 0, nil
 	l.word(24).Store(0)
 	l.word(32).Store(0)
 	l.word(16).Store(session)
+	l.touch()
+}
+
+func (l *Intents) touch() {
+	if l.Touched != nil {
+		l.Touched()
+	}
+}
+
+// Changes passes on the bytes that a copy lacks since the last call, or all that it needs. The header comes last.
+func (l *Intents) Changes(all bool, put func(offset int, b []byte)) {
+	from := max(l.head, l.copied)
+	if all {
+		from = l.head
+	}
+	for from < l.tail && l.tail-from <= intentRing {
+		at := from % intentRing
+		n := min(l.tail-from, intentRing-at)
+		put(intentHeader+int(at), l.ring[at:at+n])
+		from += n
+	}
+	put(0, l.mem[:intentHeader])
+	l.copied = l.tail
 }
 
 // room says whether there is room for more records: enough for all that ask at once.
@@ -122,9 +152,10 @@ func (l *Intents) Add(m wire.Message) int {
 	}
 	binary.LittleEndian.PutUint32(l.ring[at:], uint32(len(body)))
 	binary.LittleEndian.PutUint32(l.ring[at+4:], crc32.Checksum(body, intentTable))
-	l.tail += uint64(8 + (len(body)+7)&^7)
+	place := intentPlace{at: l.tail, end: l.tail + uint64(8+(len(body)+7)&^7)}
+	l.tail, l.open = place.end, append(l.open, place)
 	l.word(32).Store(l.tail)
-	l.open = append(l.open, intentPlace{at: at, end: l.tail})
+	l.touch()
 	return l.first + len(l.open) - 1
 }
 
@@ -137,10 +168,11 @@ func (l *Intents) Done(i int) {
 	if i < 0 || i >= len(l.open) {
 		return // of a session that has ended
 	}
+	l.touch()
 	if i > 0 {
 		p := &l.open[i]
-		p.done = true
-		length := (*atomic.Uint32)(unsafe.Pointer(&l.ring[p.at]))
+		p.done, l.copied = true, min(l.copied, p.at)
+		length := (*atomic.Uint32)(unsafe.Pointer(&l.ring[p.at%intentRing]))
 		length.Store(length.Load() | intentDone)
 		return
 	}
@@ -157,6 +189,15 @@ func (l *Intents) Done(i int) {
 func (l *Intents) Cluster() string {
 	name, _, _ := bytes.Cut(l.mem[40:intentHeader], []byte{0})
 	return string(name)
+}
+
+// SetHandle gives the log the handle of its memory, for Begin.
+func (l *Intents) SetHandle(handle string) { l.handle = handle }
+
+// Handle is what Begin has stored of SetHandle.
+func (l *Intents) Handle() string {
+	handle, _, _ := bytes.Cut(l.mem[intentHandle:intentBoot], []byte{0})
+	return string(handle)
 }
 
 // SetBoot gives the log the host's boot ID, for Begin and Rebooted.

@@ -27,6 +27,8 @@ func TestIntentsWrap(t *testing.T) {
 	log.Begin(9, "c")
 	name := string(bytes.Repeat([]byte("n"), 250))
 	var open []int
+	file := make([]byte, IntentsSize)
+	update := func() { log.Changes(false, func(offset int, b []byte) { copy(file[offset:], b) }) }
 	for i := 0; i < 3*intentRing/300; i++ {
 		if !log.room() {
 			t.Fatal("no room")
@@ -37,11 +39,19 @@ func TestIntentsWrap(t *testing.T) {
 			log.Done(open[k])
 			open = slices.Delete(open, k, k+1)
 		}
+		if i%100 == 0 {
+			update()
+		}
 	}
+	update()
 	log = opened(t, mem)
+	_, copied, _ := opened(t, file).Pending()
 	session, list, err := log.Pending()
 	if err != nil || session != 9 || log.Cluster() != "c" || len(list) != len(open) { // none that is done comes again
 		t.Fatalf("session %d of %q, %d changes of %d, %v", session, log.Cluster(), len(list), len(open), err)
+	}
+	if !reflect.DeepEqual(copied, list) {
+		t.Errorf("the copy has %d changes of %d, or others", len(copied), len(list))
 	}
 	last := list[len(list)-1].(*wire.Make)
 	if last.Seq != uint64(3*intentRing/300-1) || last.Name != name {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/internal/resolve"
@@ -57,11 +58,16 @@ func (s *Session) saveMasters() {
 
 // SaveIntents tells a successor where the intent log is.
 func (s *Session) SaveIntents(path string) {
+	s.SaveOrigin(func(o *saved.Origin) { o.Intents = path })
+}
+
+// SaveOrigin changes what a successor is told.
+func (s *Session) SaveOrigin(change func(*saved.Origin)) {
 	if state := s.cfg.State; state != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		origin := state.Origin()
-		origin.Intents = path
+		change(&origin)
 		state.SetOrigin(origin)
 	}
 }

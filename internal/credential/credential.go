@@ -10,11 +10,19 @@ import (
 
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/bounded"
 )
+
+var recent bounded.Recent[string]
+
+// readText returns what a file had before, while it hangs.
+func readText(name string) (string, error) {
+	return recent.Read(name, func() (string, error) { return conf.ReadText(name) })
+}
 
 // Read reads a credential file.
 func Read(name string) (*auth.File, error) {
-	text, err := conf.ReadText(name)
+	text, err := readText(name)
 	if err != nil {
 		return nil, fmt.Errorf("read the credential: %w", err)
 	}
@@ -36,7 +44,7 @@ func Parse(text string) (*auth.File, error) {
 
 // Warning names the lines of a credential file that have no effect; "": there are none, or it cannot be read.
 func Warning(name string) string {
-	text, _ := conf.ReadText(name)
+	text, _ := readText(name)
 	lines := auth.UnknownLines(text)
 	if len(lines) == 0 {
 		return ""

@@ -1,6 +1,6 @@
 // Package keyfile reads the cluster keys of a host into an auth.Keyring, at first and whenever they change. The key is
 // in one file, as all releases read it; while it is being changed the new one is in a second file beside that.
-// Daemons, tools and the client library call it. It has no state.
+// Daemons, tools and the client library call it. It remembers what it has read last.
 package keyfile
 
 import (
@@ -12,12 +12,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/bounded"
 )
 
 // Size is the length of a cluster key in bytes; its file holds it in hexadecimal.
@@ -74,7 +76,7 @@ func oddOne(text string) string {
 
 // Open reads the file and the second one. One key is enough: a power cut may have torn the other's file.
 func Open(name string) (*auth.Keyring, error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() { // a pipe can be read only once
+	if info, err := bounded.Call(func() (fs.FileInfo, error) { return os.Stat(name) }); err == nil && !info.Mode().IsRegular() { // a pipe can be read only once
 		key, err := Read(name)
 		if err != nil {
 			return nil, err
@@ -91,8 +93,25 @@ func Open(name string) (*auth.Keyring, error) {
 	return auth.LoadedKeyring(files, keys...), nil
 }
 
-// readBoth returns what the files have, and the first thing that is wrong with them.
-func readBoth(name string) (files auth.KeyFiles, keys []*auth.ClusterKey, err error) {
+type both struct {
+	files auth.KeyFiles
+	keys  []*auth.ClusterKey
+	err   error
+}
+
+var recent bounded.Recent[both]
+
+// readBoth returns what the files have, and the first thing that is wrong with them. While they hang, it returns what
+// they had before.
+func readBoth(name string) (auth.KeyFiles, []*auth.ClusterKey, error) {
+	b, _ := recent.Read(name, func() (b both, _ error) {
+		b.files, b.keys, b.err = readNow(name)
+		return b, nil
+	})
+	return b.files, slices.Clone(b.keys), b.err
+}
+
+func readNow(name string) (files auth.KeyFiles, keys []*auth.ClusterKey, err error) {
 	second, secondErr := Read(name + NewSuffix) // first, or it would be missed while it is moved over the other
 	first, err := Read(name)
 	files.Name = name

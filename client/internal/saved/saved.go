@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
@@ -132,6 +133,9 @@ type Origin struct {
 	Hosts   string   // their addresses, as of resolve.Known
 	Intents string   // the path of the intent log; "": there is none
 
+	// The shared memory of the intent log and of the Marks; "": there is none, or the last process was of 0.6.0.
+	IntentsMemory, MarksMemory statefile.Handle
+
 	// Of a client under the exports.
 	Seed []byte
 	Pin  auth.PublicKey
@@ -141,6 +145,10 @@ const originSize = 16 << 10
 
 // hostsMark tells Origin.Hosts from the bytes of an earlier origin, which 0.4.0 leaves in that place.
 const hostsMark = "\x00hosts\n"
+
+// memoryMark begins a line before the hosts, which has the handles. 0.6.0 takes it for a host without an address, and
+// drops it when it reaches a master: from then on they would be outdated.
+const memoryMark = "memory="
 
 // Fields implements codec.Fields.
 func (o *Origin) Fields(c *codec.Codec) {
@@ -166,6 +174,11 @@ func (r *originRecord) read() (o Origin, err error) {
 	if hosts, ok := strings.CutPrefix(string(rest), hostsMark); ok {
 		o.Hosts, _, _ = strings.Cut(hosts, "\x00")
 	}
+	if handles, ok := strings.CutPrefix(o.Hosts, memoryMark); ok {
+		handles, o.Hosts, _ = strings.Cut(handles, "\n")
+		intents, marks, _ := strings.Cut(handles, ",")
+		o.IntentsMemory, o.MarksMemory = statefile.Handle(intents), statefile.Handle(marks)
+	}
 	return o, nil
 }
 
@@ -177,14 +190,16 @@ func (s *State) Origin() Origin {
 
 // SetOrigin replaces the Origin. It must not be called concurrently.
 func (s *State) SetOrigin(o Origin) {
-	text := codec.Append(nil, &o)
-	for len(text) > originSize && len(o.Masters) > 0 {
+	handles := fmt.Sprintf("%s%s%s,%s\n", hostsMark, memoryMark, o.IntentsMemory, o.MarksMemory)
+	text := append(codec.Append(nil, &o), handles...)
+	for len(text) >= originSize && len(o.Masters) > 0 {
 		o.Masters = o.Masters[:len(o.Masters)-1]
-		text = codec.Append(nil, &o)
+		text = append(codec.Append(nil, &o), handles...)
 	}
-	if hosts := hostsMark + o.Hosts + "\x00"; len(text)+len(hosts) <= originSize {
-		text = append(text, hosts...)
+	if len(text)+len(o.Hosts) < originSize {
+		text = append(text, o.Hosts...)
 	}
+	text = append(text, 0)
 	copy(s.origin.copies[(s.origin.writes.Load()+1)%2][:], text)
 	s.origin.writes.Add(1)
 }

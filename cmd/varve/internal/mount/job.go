@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -112,6 +113,7 @@ func (j *job) openLog(ctx context.Context) (log *slog.Logger, flush func(), err 
 	if !parent.IsWorker() { // a worker has its parent's, and does not wait for the file's disk
 		err = logTo(j.LogFile)
 	}
+	_, _ = time.Now().Zone() // reads its file now, while the last worker may still serve
 	log, flush = daemon.WithSystemLog(daemon.Logger(j.Cluster.Log), slog.String("mount", j.Dir))
 	daemon.OnHangup(ctx, func() {
 		if err := logTo(j.LogFile); err != nil {

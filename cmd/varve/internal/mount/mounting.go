@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
-	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/client"
@@ -28,6 +27,7 @@ import (
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/bounded"
 	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/internal/keyfile"
 )
@@ -180,7 +180,7 @@ func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
 		Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
 		WriteBuffer: int64(m.Mount.WriteBuffer), ReadAhead: int64(m.Mount.ReadAhead), CacheBytes: int64(m.Mount.Cache),
 		MaxDirty: time.Duration(m.Mount.MaxDirty), Timeout: time.Duration(m.Mount.Timeout),
-		Intents: intentLog(state, m.Dir, m.Options, m.log), State: m.state, StateDir: stateDir(state),
+		Intents: intentLog(state, m.Dir, m.Options), State: m.state, StateDir: state,
 		EncryptData: m.Mount.EncryptData == "all", Credential: m.Mount.Credential, CredentialText: m.credentialText,
 		PasswordMD5: m.PasswordMD5, Meta: m.Options.Meta,
 	}, err
@@ -224,7 +224,8 @@ const requestShare = 8
 // mountedState is dir, or empty if its file system is not mounted yet. That would later hide the intent log from a
 // successor.
 func mountedState(dir string, unmounted func(string) string, log *slog.Logger) string {
-	if at := unmounted(dir); dir != "" && at != "" {
+	at, _ := bounded.Call(func() (string, error) { return unmounted(dir), nil }) // a disk that hangs is mounted
+	if dir != "" && at != "" {
 		log.Warn("mount.state is not mounted: changes of names will wait for the master, and what an earlier mount has "+
 			"left there stays for the next", "mount point", at)
 		return ""
@@ -232,22 +233,10 @@ func mountedState(dir string, unmounted func(string) string, log *slog.Logger) s
 	return dir
 }
 
-// stateDir is dir, or empty if it cannot be written. Then intentLog or the client warns.
-func stateDir(dir string) string {
-	if os.MkdirAll(dir, 0o700) != nil || unix.Access(dir, unix.W_OK) != nil {
-		return ""
-	}
-	return dir
-}
-
 // intentLog names the intent log of a mount point, each has its own; empty: there
 // is to be none.
-func intentLog(state, dir string, opts fuse.Options, log *slog.Logger) string {
+func intentLog(state, dir string, opts fuse.Options) string {
 	if state == "" || opts.Sync || opts.DirSync || opts.ReadOnly {
-		return ""
-	}
-	if err := os.MkdirAll(state, 0o700); err != nil {
-		log.Warn("changes of names will wait for the master; set mount.state to a directory of your own", "err", err)
 		return ""
 	}
 	return filepath.Join(state, url.PathEscape(dir)+".intents")

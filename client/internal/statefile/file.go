@@ -1,0 +1,204 @@
+package statefile
+
+import (
+	"errors"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/internal/bounded"
+	"github.com/varvefs/varve/internal/procstatus"
+)
+
+const (
+	// writePause is the least time between two writes, and so about how far the copy is behind.
+	writePause = 20 * time.Millisecond
+	// RetryPause is the time between two attempts to use a disk that fails.
+	RetryPause = time.Second
+	// TemporarySuffix ends the name of a file until it is whole.
+	TemporarySuffix = ".new"
+)
+
+// ErrBusy says that a living process has a file.
+var ErrBusy = errors.New("another process has it")
+
+// Claim opens a file and takes its flock, which a killed process does not keep. It writes nothing.
+func Claim(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0) // NFS wants that for the lock
+	if errors.Is(err, unix.EROFS) {
+		f, err = os.Open(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if lock(f) != nil && !procstatus.LockedByDying(path) && lock(f) != nil || replaced(f) { // it may just have ended
+		return nil, errors.Join(ErrBusy, f.Close())
+	}
+	return f, nil
+}
+
+func lock(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
+
+func replaced(f *os.File) bool {
+	own, _ := f.Stat()
+	named, err := os.Stat(f.Name())
+	return err == nil && !os.SameFile(own, named)
+}
+
+// Config describes a File.
+type Config struct {
+	Path   string
+	Memory *Memory
+	Health *Health
+	// Claimed is what Claim has returned, or nil. The File closes it.
+	Claimed *os.File
+	// Prepare runs before the file is written anew. Written, which may be nil, runs after each write.
+	Prepare func() error
+	Written func(anew bool) error
+	// Changes passes on what has changed since its last call, or all that counts. put copies it, and does not wait.
+	Changes func(all bool, put func(offset int, b []byte))
+}
+
+// File is the copy of a Memory on the disk. It holds the file's flock. After an error it puts a new file in its place.
+type File struct {
+	Config
+	file    *os.File
+	sound   bool // file has all but the latest changes
+	touched atomic.Bool
+	wake    chan struct{}
+	orders  chan order
+}
+
+type order struct {
+	last bool
+	then func() // of the last one; nil: the memory stays
+	done chan struct{}
+}
+
+// Start begins to write the file.
+func Start(cfg Config) *File {
+	f := &File{Config: cfg, file: cfg.Claimed, wake: make(chan struct{}, 1), orders: make(chan order)}
+	go f.run()
+	return f
+}
+
+// Touch says that the memory has changed.
+func (f *File) Touch() {
+	if !f.touched.Load() && !f.touched.Swap(true) {
+		select {
+		case f.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Flush waits until the copy is current, unless the disk fails.
+func (f *File) Flush() {
+	if !f.Health.Failing() {
+		f.await(order{})
+	}
+}
+
+// Close writes a last time, and detaches the memory. If that write succeeds, it calls a finish that is not nil, and
+// removes the memory. A disk that hangs holds up only the goroutine.
+func (f *File) Close(finish func()) { f.await(order{last: true, then: finish}) }
+
+func (f *File) await(o order) {
+	o.done = make(chan struct{})
+	_, _ = bounded.Call(func() (struct{}, error) { // Health has the error
+		f.orders <- o
+		return <-o.done, nil
+	})
+}
+
+func (f *File) run() {
+	for o := (order{done: make(chan struct{})}); ; o = f.next() {
+		if f.update(); o.last {
+			f.end(o.then)
+			close(o.done)
+			return
+		}
+		close(o.done)
+	}
+}
+
+// next waits until the file is to be written.
+func (f *File) next() order {
+	pause := RetryPause
+	if f.sound {
+		select {
+		case <-f.wake:
+			pause = writePause
+		case o := <-f.orders:
+			return o
+		}
+	}
+	select {
+	case <-time.After(pause):
+		return order{done: make(chan struct{})}
+	case o := <-f.orders:
+		return o
+	}
+}
+
+func (f *File) end(finish func()) {
+	if f.sound && finish != nil {
+		finish()
+		f.Memory.Remove()
+	}
+	f.Memory.Detach()
+	_ = f.file.Close() // it may be nil
+}
+
+func (f *File) update() {
+	var err error
+	f.touched.Store(false)
+	f.Health.Watch(func() {
+		if f.sound {
+			err = f.write(f.file, false)
+		} else if err = f.Prepare(); err == nil {
+			err = f.replace()
+		}
+		if err == nil && f.Written != nil {
+			err = f.Written(!f.sound)
+		}
+	})
+	f.sound = err == nil
+	f.Health.Set(err)
+}
+
+func (f *File) replace() error {
+	temporary := f.Path + TemporarySuffix
+	_ = os.Remove(temporary) // of a process that was killed
+	next, err := os.OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(lock(next), f.write(next, true)); err == nil {
+		err = os.Rename(temporary, f.Path)
+	}
+	if err == nil {
+		f.file, next = next, f.file
+	} else {
+		_ = os.Remove(temporary) // else the next attempt does
+	}
+	_ = next.Close() // it may be nil
+	return err
+}
+
+func (f *File) write(to *os.File, all bool) error {
+	type extent struct {
+		offset int64
+		bytes  []byte
+	}
+	var list []extent
+	f.Changes(all, func(offset int, b []byte) { list = append(list, extent{int64(offset), append([]byte(nil), b...)}) })
+	for _, e := range list {
+		if _, err := to.WriteAt(e.bytes, e.offset); err != nil {
+			return err
+		}
+	}
+	return nil
+}
