@@ -5,6 +5,7 @@
 package clock
 
 import (
+	"errors"
 	"os"
 	"sync/atomic"
 	"time"
@@ -66,20 +67,45 @@ func read(id int32) time.Duration {
 
 // Alarm waits for times of the boot clock. Go's timers go off late when the host
 // has slept.
-type Alarm struct{ file *os.File }
+type Alarm struct {
+	file  *os.File
+	clock int // of its timer
+}
 
 // NewAlarm makes an Alarm; it must be closed.
 func NewAlarm() (*Alarm, error) {
-	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
+	a, err := newAlarm(unix.CLOCK_BOOTTIME)
+	if errors.Is(err, unix.EINVAL) { // before Linux 3.15
+		return newAlarm(unix.CLOCK_MONOTONIC)
+	}
+	return a, err
+}
+
+func newAlarm(clock int) (*Alarm, error) {
+	fd, err := unix.TimerfdCreate(clock, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
 		return nil, os.NewSyscallError("timerfd_create", err)
 	}
-	return &Alarm{os.NewFile(uintptr(fd), "timer")}, nil
+	return &Alarm{os.NewFile(uintptr(fd), "timer"), clock}, nil
 }
 
 // Wait returns at a time of the boot clock, at once when it is over, and with an
 // error when the Alarm is closed. One goroutine at a time may wait.
 func (a *Alarm) Wait(at time.Duration) error {
+	if a.clock == unix.CLOCK_BOOTTIME {
+		return a.wait(at)
+	}
+	for { // a timer that stands still in a sleep is late by one step at most
+		const step = 100 * time.Millisecond
+		left := at - read(unix.CLOCK_BOOTTIME)
+		if err := a.wait(read(unix.CLOCK_MONOTONIC) + min(left, step)); err != nil || left <= 0 {
+			return err
+		}
+	}
+}
+
+// wait returns at a time of the timer's clock.
+func (a *Alarm) wait(at time.Duration) error {
 	conn, err := a.file.SyscallConn()
 	if err != nil {
 		return err

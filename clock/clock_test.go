@@ -70,3 +70,18 @@ func BenchmarkBoot(b *testing.B) {
 		Boot()
 	}
 }
+
+func TestAlarmOfOldKernel(t *testing.T) {
+	a, err := newAlarm(unix.CLOCK_MONOTONIC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := read(unix.CLOCK_BOOTTIME) + 120*time.Millisecond
+	if err := a.Wait(at); err != nil || read(unix.CLOCK_BOOTTIME) < at {
+		t.Errorf("it went off early: %v", err)
+	}
+	time.AfterFunc(time.Millisecond, func() { _ = a.Close() })
+	if a.Wait(at+time.Hour) == nil {
+		t.Error("Close is no error")
+	}
+}

@@ -36,18 +36,32 @@ func syscall6(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, errno sysca
 }
 
 // WriteSync writes buf at off and returns when it, and what is needed to read it back, is
-// on stable storage: pwritev2(2) with RWF_DSYNC. It returns the bytes written, which may be
-// fewer, or an error number. It does not allocate.
+// on stable storage: pwritev2(2) with RWF_DSYNC, or on an old kernel pwrite(2) and fdatasync(2). It returns the bytes
+// written, which may be fewer, or an error number. It does not allocate.
 func WriteSync(fd int, buf []byte, off int64) (int, error) {
 	iov := unix.Iovec{Base: unsafe.SliceData(buf)}
 	iov.SetLen(len(buf))
 	n, _, errno := syscall6(unix.SYS_PWRITEV2, uintptr(fd), uintptr(unsafe.Pointer(&iov)), 1,
 		uintptr(off), uintptr(uint64(off)>>32), unix.RWF_DSYNC)
 	runtime.KeepAlive(buf)
-	if errno != 0 {
-		return 0, errno
+	switch errno {
+	case 0:
+		return int(n), nil
+	case unix.ENOSYS, unix.EOPNOTSUPP: // Linux has the call since 4.6, and the flag since 4.7
+		return writeThenSync(fd, buf, off)
 	}
-	return int(n), nil
+	return 0, errno
+}
+
+func writeThenSync(fd int, buf []byte, off int64) (int, error) {
+	n, err := unix.Pwrite(fd, buf, off)
+	if err == nil {
+		err = Datasync(fd)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
 }
 
 // Datasync is fdatasync(2).

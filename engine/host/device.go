@@ -103,12 +103,12 @@ func (f *File) Clear(off, n int64) error { return f.within(off, n, f.clear) }
 func (f *File) clear(off, n int64) error {
 	for n > 0 {
 		piece := min(n, clearPiece)
-		// Block devices take fallocate for this since Linux 4.9; unlike BLKZEROOUT, it also
+		// Block devices take fallocate for this since Linux 4.9, and gave ENODEV before. Unlike BLKZEROOUT, it also
 		// drops what the page cache has of the range.
 		err := again(func() error {
 			return unix.Fallocate(f.fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, piece)
 		})
-		if err == unix.EOPNOTSUPP || err == unix.ENOSYS || err == unix.EINVAL {
+		if err == unix.EOPNOTSUPP || err == unix.ENOSYS || err == unix.EINVAL || err == unix.ENODEV {
 			return f.zero(off, n)
 		}
 		if err != nil {

@@ -35,6 +35,9 @@ func TestMain(m *testing.M) {
 		waits(call, dir)
 		return
 	}
+	if os.Getenv(oldKernelEnv) != "" {
+		panic(execOnLinux310(os.Args[1:]))
+	}
 	program = testbed.Program()
 	os.Exit(testbed.Main(m, slow...))
 }

@@ -111,16 +111,27 @@ func inspectWAL(w io.Writer, args []string, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	fd, err := unix.MemfdCreate("wal", unix.MFD_CLOEXEC)
+	f, err := namelessFile()
 	if err != nil {
-		return fmt.Errorf("file in memory: %w", err)
+		return fmt.Errorf("a temporary file: %w", err)
 	}
-	f := os.NewFile(uintptr(fd), fmt.Sprint("/proc/self/fd/", fd))
 	defer f.Close()
 	if _, err := f.Write(data); err != nil {
 		return err
 	}
-	return segment.InspectWAL(f.Name(), w, asJSON)
+	return segment.InspectWAL(fmt.Sprint("/proc/self/fd/", f.Fd()), w, asJSON)
+}
+
+// namelessFile is in memory, but before Linux 3.17.
+func namelessFile() (*os.File, error) {
+	if fd, err := unix.MemfdCreate("wal", unix.MFD_CLOEXEC); err == nil {
+		return os.NewFile(uintptr(fd), "wal"), nil
+	}
+	f, err := os.CreateTemp("", "varve-wal-")
+	if err == nil {
+		_ = os.Remove(f.Name()) // else it stays
+	}
+	return f, err
 }
 
 // batchText is one entry of the changelog as text: a line for each operation.
