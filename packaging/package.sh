@@ -47,6 +47,10 @@ cp "$all"/usr/share/zsh/{vendor-completions,site-functions}/_varve # Debian look
 grep -q '^user = "varve"$' "$all/usr/share/varve/varve.toml"
 cp -r packaging/six-machines packaging/monitoring "$all/usr/share/varve/"
 cp packaging/systemd/* "$all/usr/lib/systemd/system/"
+cp packaging/updatedb/prune.sh "$all/usr/share/varve/updatedb-prune.sh"
+for name in plocate-updatedb mlocate-updatedb mlocate updatedb; do # as the distributions name the unit
+  install -D packaging/updatedb/varve.conf "$all/usr/lib/systemd/system/$name.service.d/varve.conf"
+done
 for name in varve varve-mfs; do
   tree=$([ $name = varve ] && echo "$all" || echo "$mfs")
   mkdir -p "$tree/usr/share/doc/$name"

@@ -27,6 +27,8 @@ import (
 
 // s3Site is a site that is set up as the page on S3 says, with the user alice and her bucket.
 type s3Site struct {
+	ignoresFilter bool // as a systemd without seccomp does
+
 	*site
 	gateways int // started so far
 }
@@ -76,7 +78,7 @@ func (s *s3Site) unit(key, dir string) (values []string) {
 func (s *s3Site) command(line, dir string) *exec.Cmd {
 	s.t.Helper()
 	cmd := exec.Command("/bin/sh", "-c", "exec "+line)
-	if slices.Contains(s.unit("SystemCallFilter", dir), "~ftruncate:EPERM") {
+	if slices.Contains(s.unit("SystemCallFilter", dir), "~ftruncate") && !s.ignoresFilter {
 		cmd.Path, cmd.Args = "/proc/self/exe", append([]string{withoutFtruncate}, cmd.Args...)
 	}
 	id, err := strconv.Atoi(regexp.MustCompile(`--uid (\d+) .* ` + s.unit("User", dir)[0]).FindStringSubmatch(s.recipe("useradd"))[1])

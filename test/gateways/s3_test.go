@@ -195,6 +195,10 @@ func TestS3Confinement(t *testing.T) {
 	stranger.Secret = "wrong"
 	s.wantRefusal("SignatureDoesNotMatch", stranger.Put(bucket+"/file", nil, nil))
 
+	if s.ignoresFilter = true; s.prepare(g.dir) == nil {
+		t.Error("the service starts without its ban on ftruncate")
+	}
+	s.ignoresFilter = false
 	for i, options := range []string{"dirsync", "nosymfollow"} {
 		if s.prepare(s.mount(fmt.Sprint("unsafe", i), "-o", options)) == nil {
 			t.Errorf("the service starts on a mount that has only %s", options)
