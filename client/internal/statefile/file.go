@@ -146,6 +146,8 @@ func (f *File) next() order {
 func (f *File) end(finish func()) {
 	if f.sound && finish != nil {
 		finish()
+	}
+	if finish != nil && (f.sound || !f.Memory.named) { // else it corrects an outdated file
 		f.Memory.Remove()
 	}
 	f.Memory.Detach()
@@ -170,6 +172,12 @@ func (f *File) update() {
 }
 
 func (f *File) replace() error {
+	if f.file == nil {
+		f.file, _ = Claim(f.Path) // it may be missing
+	}
+	if f.file != nil {
+		_ = lock(f.file) // keeps other mounts out while the disk takes no new file; a killed process may still have it
+	}
 	temporary := f.Path + TemporarySuffix
 	_ = os.Remove(temporary) // of a process that was killed
 	next, err := os.OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
@@ -180,7 +188,7 @@ func (f *File) replace() error {
 		err = os.Rename(temporary, f.Path)
 	}
 	if err == nil {
-		f.file, next = next, f.file
+		f.file, next, f.Memory.named = next, f.file, true
 	} else {
 		_ = os.Remove(temporary) // else the next attempt does
 	}

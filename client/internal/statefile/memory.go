@@ -37,8 +37,9 @@ type Memory struct {
 	Bytes  []byte
 	Handle Handle
 
-	id  int
-	all []byte
+	id    int
+	all   []byte
+	named bool // a file may have its handle
 }
 
 // NewMemory makes a segment of zeros.
@@ -80,7 +81,7 @@ func Attach(h Handle, size int) (*Memory, error) {
 	if err != nil || int(d.Segsz) != memoryHeader+size || int(d.Perm.Cuid) != os.Geteuid() {
 		return nil, ErrGone
 	}
-	m := &Memory{Handle: h, id: id}
+	m := &Memory{Handle: h, id: id, named: true}
 	if err := m.attach(); err != nil {
 		return nil, err
 	}
