@@ -69,6 +69,14 @@ func (e *DamageError) Error() string {
 	return fmt.Sprintf("the image is damaged in section %q: %s", e.Section, e.Reason)
 }
 
+// refused is the error for a block with a right checksum that the reader of an image has refused.
+func refused(section string, err error) error {
+	if errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("the image is whole, but %w", err)
+	}
+	return &DamageError{Section: section, Reason: err.Error()}
+}
+
 // end is the last block.
 type end struct {
 	blocks uint64 // before it
@@ -278,7 +286,7 @@ func (d *decoder) walk(visit func(section string, payload []byte) error) (m Meta
 			continue
 		}
 		if err := visit(section, payload); err != nil {
-			return m, d.damaged("%v", err)
+			return m, refused(section, err)
 		}
 	}
 }

@@ -385,3 +385,12 @@ func TestRest(t *testing.T) {
 		t.Fatalf("%d rests for %d bytes, want %d: %v", calls, f.Size, want, err)
 	}
 }
+
+// An image whose tables this release does not know is not called damaged.
+func TestImageOfLaterRelease(t *testing.T) {
+	p := newPipe(func(string, []byte) error { return errors.ErrUnsupported })
+	_ = p.give("state", nil, nil) // end returns the error
+	if err := p.end(); !errors.Is(err, errors.ErrUnsupported) || errors.As(err, new(*DamageError)) {
+		t.Fatal(err)
+	}
+}

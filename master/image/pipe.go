@@ -35,7 +35,7 @@ func (p *pipe) run() {
 	defer close(p.done)
 	for b := range p.full {
 		if err := p.visit(b.section, b.payload); err != nil {
-			p.err = &DamageError{Section: b.section, Reason: err.Error()}
+			p.err = refused(b.section, err)
 			return
 		}
 		select {

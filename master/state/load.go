@@ -58,7 +58,7 @@ func (l *Loader) outline(block []byte) error {
 		tableLen{sectionSessions, out.sessions}, tableLen{sectionServers, out.servers}, tableLen{sectionOrphans, out.orphans})
 	for _, t := range out.tables {
 		if l.sections[t.name] == nil {
-			return fmt.Errorf("table %q is unknown; it was written by a newer version of varve", t.name)
+			return fmt.Errorf("table %q is unknown: %w", t.name, laterRelease{})
 		}
 		l.want[t.name] = t.n
 	}
