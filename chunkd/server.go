@@ -172,6 +172,17 @@ func (s *Server) Ready() error {
 	return errors.New("no master has registered this server yet")
 }
 
+// Probe takes the locks that requests and heartbeats need. It does not return while the server is deadlocked.
+func (s *Server) Probe() {
+	for _, d := range s.shelf.all() {
+		d.state()
+	}
+	for _, a := range s.agents {
+		a.registered()
+	}
+	s.repaired(nil)
+}
+
 // Close stops taking requests, lets those under way finish for at most
 // Config.StopTimeout, and closes the disks in good order.
 func (s *Server) Close() error {

@@ -19,7 +19,8 @@
 //
 // A leader hands over when it is told to stop, by an operator's order, and when its own
 // disk stalls: raft would let it go on with the disks of the others, but it could
-// not keep up for long. It gives up the virtual addresses first.
+// not keep up for long. It also does when its loop stands still; a master in that state asks for votes as late as a
+// metalogger, and is nobody's successor. A leader gives up the virtual addresses first.
 //
 // The addresses are held only while this voter leads, has applied all of the
 // terms before its own, has a lease, and is not handing over; and only until the

@@ -13,7 +13,7 @@ type Config struct {
 	Holdback Nanos    // how much longer a voter waits that cannot serve
 	Retry    Nanos    // between two requests for votes that were refused; the first ones follow sooner
 	Voting   Nanos    // how long an election that has begun is left alone
-	Stall    Nanos    // a sync of the own journal that takes longer makes a leader hand over
+	Stall    Nanos    // a sync of the own journal, or a View.Stalled, that takes longer makes a leader hand over
 	Patience Nanos    // for one hand-over
 }
 
@@ -21,7 +21,7 @@ type Config struct {
 type Peer struct {
 	ID     uint64
 	Lag    uint64 // entries that it does not have
-	Active bool   // it answers
+	Active bool   // it answers, and does not stand still
 }
 
 // View is this voter's log at one moment.
@@ -34,6 +34,7 @@ type View struct {
 	Longest bool   // a voter asked for votes that has less of the log than this one
 	Syncing Nanos  // since when a sync of the journal has been running; 0: none
 	Peers   []Peer // known to leaders only
+	Stalled bool   // this voter's loop stands still
 }
 
 // Verb says what to do.
@@ -68,9 +69,10 @@ const (
 	stopping
 	stalled
 	unable // it cannot serve
+	standing
 )
 
-var reasonText = [...]string{"", "an operator's order", "it stops", "its journal stalls", "it cannot serve"}
+var reasonText = [...]string{"", "an operator's order", "it stops", "its journal stalls", "it cannot serve", "it stands still"}
 
 // Machine is the state of one voter's decisions. It belongs to one goroutine.
 type Machine struct {
@@ -99,6 +101,8 @@ type Machine struct {
 	heir     uint64 // to whom
 	resting  Nanos  // no hand-over because of a stall before
 	failures int    // hand-overs that nobody took up, in a row
+
+	standstill standstill
 
 	held  bool // Hold was said and not Drop since
 	until Nanos
@@ -153,6 +157,7 @@ func (m *Machine) Step(now Nanos, v View) []Action {
 		m.term, m.termAt = v.Term, now
 	}
 	m.next = now + m.cfg.Timeout/4
+	m.standstill.observe(now, v.Stalled)
 	var out []Action
 	if v.Leader == m.cfg.Self {
 		m.led, m.former = now, v.Leader
@@ -230,7 +235,7 @@ func (m *Machine) due(v View) (Nanos, string) {
 		at, gone, why = m.freeAt, m.obituary.Voter, "the leader is dead"
 	}
 	switch {
-	case m.serves:
+	case m.serves && !v.Stalled:
 	case v.Longest: // nobody else may be able to win
 		return at, "the candidate lacks what this voter has"
 	default:
@@ -264,6 +269,7 @@ func (m *Machine) lead(now Nanos, v View) (out []Action) {
 		if to := m.choose(v); to != 0 {
 			m.why, m.tried, m.triedAt, m.heir = why, now, v.Term, to
 			m.order = 0
+			m.standstill.left = m.standstill.left || why == standing
 			out = m.drop(out, "")
 			m.wake(now + m.cfg.Patience)
 			return append(out, Action{Do: Transfer, To: to, Why: reasonText[why]})
@@ -316,6 +322,8 @@ func (m *Machine) mustLeave(now Nanos, v View) reason {
 		return ordered
 	case v.Syncing != 0 && now-v.Syncing > m.cfg.Stall && now >= m.resting:
 		return stalled
+	case m.standstill.exceeds(now, m.cfg.Stall):
+		return standing
 	}
 	return staying
 }

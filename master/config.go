@@ -89,6 +89,11 @@ type Config struct {
 	Metrics  *metrics.Set
 	Log      *slog.Logger
 
+	// Stuck is called when the master has stood still for minutes, and should end the process; nil: it goes on waiting.
+	Stuck func(error)
+	// Probed is for tests that stall the loop, which calls it several times a second.
+	Probed func()
+
 	// Keys takes the place of Key, and follows a change of the cluster key.
 	Keys *auth.Keyring
 }

@@ -2,8 +2,12 @@ package master
 
 import (
 	"cmp"
+	"errors"
+	"strings"
 	"time"
 
+	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/watchdog"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"
@@ -18,6 +22,9 @@ type gate struct {
 	role allow // mounts, tools or chunkservers
 	// share is that of a mount's connection; nil: the gate never waits for the loop.
 	share *share
+
+	// health is Master.Health, for tools; nil: it is not asked.
+	health func() error
 
 	vetted  bool // a credential has the key of the connection
 	applied bool // a wire.Enrol has come
@@ -49,9 +56,21 @@ func (g *gate) vet(c *link.Conn, kind wire.Kind) error {
 	return status.Closed
 }
 
+// refuseInStall answers the first question of a tool in place of a loop that stands still.
+func (g *gate) refuseInStall(kind wire.Kind) error {
+	if kind != wire.KindWho || g.health == nil {
+		return nil
+	}
+	if stall := g.health(); errors.Is(stall, watchdog.Stall{Part: loopPart}) {
+		text, remedy := checks.Failure{Kind: checks.Stall, Cause: stall.Error()}.Explain()
+		return status.Errorf(status.Busy, "it %s. %s", text, strings.TrimSuffix(remedy, "."))
+	}
+	return nil
+}
+
 // Serve decodes a request and hands it to the loop, which sees it when the inbox is rung: by Pause.
 func (g *gate) Serve(c *link.Conn, r *link.Request) {
-	if err := g.vet(c, r.Kind); err != nil {
+	if err := cmp.Or(g.refuseInStall(r.Kind), g.vet(c, r.Kind)); err != nil {
 		r.Free()
 		r.Fail(err)
 		return

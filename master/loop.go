@@ -111,6 +111,7 @@ type loop struct {
 type published struct {
 	ready     atomic.Bool
 	started   atomic.Bool   // it has applied the changelog that there was at its start
+	loading   atomic.Bool   // it reads the image of another voter
 	applied   atomic.Uint64 // the loop's index
 	tlsOnly   atomic.Bool   // state.TLSRequired
 	self      atomic.Pointer[wire.VoterBeat]

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/watchdog"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/relay"
@@ -34,6 +35,8 @@ type Master struct {
 	once    sync.Once
 	err     error
 	done    chan struct{}
+
+	watchdog *watchdog.Watchdog
 }
 
 // Start reads the newest image and the changelog behind it, and serves. What
@@ -67,6 +70,7 @@ func Start(cfg Config) (*Master, error) {
 	}
 	l.chunks = newChunkManager(l)
 	l.chooseKeys()
+	m.watchdog = m.newWatchdog()
 	if err := m.listen(); err != nil {
 		return nil, fmt.Errorf("master: %w", m.closeLog(err))
 	}
@@ -78,6 +82,7 @@ func Start(cfg Config) (*Master, error) {
 	cfg.Metrics.RegisterMetricsWriter(checks.Metrics(l.published.checks.Failures))
 	go l.run(m.stop)
 	go m.watch()
+	go m.watchdog.Run(l.images.hurry) // until the shutdown, whose last image may take long
 	return m, nil
 }
 
@@ -113,7 +118,7 @@ func (m *Master) listen() (err error) {
 		case wire.RoleMount:
 			return &gate{in: m.in, role: mounts, share: new(share)}, nil
 		case wire.RoleAdmin:
-			return &gate{in: m.in, role: tools}, nil
+			return &gate{in: m.in, role: tools, health: m.Health}, nil
 		}
 		return nil, status.Errorf(status.Unsupported, "mounts and tools only on this port")
 	})

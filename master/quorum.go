@@ -70,6 +70,8 @@ func adoptImage(dir, path string) (index, term uint64, err error) {
 
 // reload takes the state over from an image that came from another voter.
 func (l *loop) reload(index uint64) error {
+	l.published.loading.Store(true)
+	defer l.published.loading.Store(false)
 	begun := time.Now()
 	l.abandonState()
 	st, meta, file, err := image.LoadAt(l.cfg.Dir, index)
@@ -134,7 +136,7 @@ func (l *loop) describeSelf() {
 		ID: l.cfg.ID, What: wire.VoterMaster, Name: l.cfg.Name, Version: l.cfg.Version, Pid: uint32(os.Getpid()),
 		Clients: l.cfg.reachable(l.cfg.ClientAddr), Chunkds: l.cfg.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
 		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: l.published.memory.Load(),
-		Failures: l.published.checks.Failures(), Addrs: l.clientAddrs(), MemoryLimit: l.memory.own(&l.cfg),
+		Addrs: l.clientAddrs(), MemoryLimit: l.memory.own(&l.cfg),
 	}
 	l.published.self.Store(b)
 	cluster := l.st.Cluster()
@@ -145,6 +147,7 @@ func (l *loop) describeSelf() {
 func (m *Master) beat() wire.VoterBeat {
 	b := *m.loop.published.self.Load()
 	b.Applied, b.TLSOnly = m.loop.published.applied.Load(), m.loop.published.tlsOnly.Load()
+	b.Failures = m.loop.published.checks.Failures()
 	if log := m.opened.Load(); log != nil {
 		s := log.Status()
 		b.Term, b.Leader, b.Commit, b.Last = s.Term, s.Leader, s.Commit, s.Last

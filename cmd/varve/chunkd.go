@@ -21,6 +21,7 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/watchdog"
 	"github.com/varvefs/varve/link"
 )
 
@@ -123,6 +124,11 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		return err
 	}
 	close(started)
+	dog := watchdog.New(watchdog.Config{
+		Parts: []watchdog.Part{{Name: "the chunkserver", Probe: server.Probe}}, Log: log, Stuck: daemon.Abort,
+	})
+	go dog.Run(c.Context().Done())
+	mon.SetHealth(dog.Err)
 	node, err := discovery.AnnounceChunkd(f, keys, server.Addr().String(), version, log, set)
 	if err != nil {
 		server.Close()
@@ -132,7 +138,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		defer node.Close()
 	}
 	log.Info("chunkserver is ready", "data", server.Addr(), "http", mon.Addr, "dirs", f.Chunkd.Dirs)
-	defer daemon.Announce(mon.Addr, func() string {
+	defer daemon.Announce(mon.Addr, dog.Err, func() string {
 		if err := server.Ready(); err != nil {
 			return err.Error()
 		}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -149,7 +150,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		MemoryLimit: memoryLimit(f), TrashMemory: trashMemory(f),
 		HistoryBytes: historyBytes(memory.Available()),
 		UserName:     account.NewCache(account.Users).Name, GroupName: account.NewCache(account.Groups).Name,
-		Concerns: line.Concerns, Metrics: set, Log: log,
+		Concerns: line.Concerns, Metrics: set, Log: log, Stuck: daemon.Abort, Probed: testStall(q.ID),
 	})
 	if err != nil {
 		return err
@@ -159,11 +160,12 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		m.Close()
 		return err
 	}
+	mon.SetHealth(m.Health)
 	el, err := election.Start(election.Config{
 		Settings: f, Quorum: q, Keys: keys, Dir: f.Master.Dir, Bind: string(f.Master.Gossip),
 		Line: line, Log: log, Metrics: set,
 		Meta:    gossip.Meta{Role: gossip.Master, Host: name, Version: version, Clients: portOf(m.ClientAddr()), Servers: portOf(m.ServerAddr()), HTTP: gossip.PortOf(mon.Addr)},
-		Journal: m.Log(), Ready: m.Ready,
+		Journal: m.Log(), Ready: m.Ready, Stalled: m.Stalled,
 	})
 	if err != nil {
 		mon.Close()
@@ -175,7 +177,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	}
 	servePage(mon, m, v.token, log)
 	log.Info("master is ready", "clients", m.ClientAddr(), "chunkservers", m.ServerAddr(), "http", mon.Addr, "dir", f.Master.Dir)
-	defer daemon.Announce(mon.Addr, func() string { return voterState(m.Log(), m.Ready) })()
+	defer daemon.Announce(mon.Addr, m.Health, func() string { return voterState(m.Log(), m.Ready) })()
 	select {
 	case <-c.Context().Done():
 		log.Info("master stops")
@@ -185,6 +187,20 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	el.Close()
 	mon.Close()
 	return m.Close()
+}
+
+// testStall lets a test hold up the loop: for as long as the directory VARVE_TEST_STALL has a file that is named by the
+// number of this voter.
+func testStall(voter uint64) func() {
+	dir := os.Getenv("VARVE_TEST_STALL")
+	if dir == "" {
+		return nil
+	}
+	return func() {
+		for syscall.Access(fmt.Sprint(dir, "/", voter), 0) == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
 }
 
 // voterState is the line of 'systemctl status'. ready is nil for a voter that never serves.

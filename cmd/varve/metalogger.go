@@ -70,6 +70,7 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 	m, err := metalog.Start(metalog.Config{
 		Dir: f.Metalog.Dir, Keys: keys, ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, Name: name, Version: version,
 		HTTP: string(f.Metalog.HTTP), Keep: time.Duration(f.Metalog.Keep), Sync: f.Metalog.Sync, Metrics: set, Log: log,
+		Stuck: daemon.Abort,
 	})
 	if err != nil {
 		return err
@@ -79,6 +80,7 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 		m.Close()
 		return err
 	}
+	mon.SetHealth(m.Health)
 	el, err := election.Start(election.Config{
 		Settings: f, Quorum: q, Keys: keys, Dir: f.Metalog.Dir, Bind: string(f.Metalog.Gossip),
 		Log: log, Metrics: set,
@@ -90,7 +92,7 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 		return err
 	}
 	log.Info("metalogger is ready", "voters", m.Addr(), "http", mon.Addr, "dir", f.Metalog.Dir)
-	defer daemon.Announce(mon.Addr, func() string { return voterState(m.Log(), nil) })()
+	defer daemon.Announce(mon.Addr, m.Health, func() string { return voterState(m.Log(), nil) })()
 	select {
 	case <-c.Context().Done():
 		log.Info("metalogger stops")

@@ -46,7 +46,9 @@ type Config struct {
 	Addresses Addresses
 	Virtual   bool // there are virtual addresses
 	// Ready tells whether this voter leads and serves; nil: it never serves.
-	Ready   func() bool
+	Ready func() bool
+	// Stalled reports whether a voter stands still, this one or another; nil: none ever does.
+	Stalled func(voter uint64) bool
 	Logger  *slog.Logger // nil: slog.Default()
 	Metrics *metrics.Set // nil: a set of its own
 }
@@ -89,6 +91,9 @@ func Start(cfg Config) *Runner {
 	}
 	if cfg.Metrics == nil {
 		cfg.Metrics = metrics.NewSet()
+	}
+	if cfg.Stalled == nil {
+		cfg.Stalled = func(uint64) bool { return false }
 	}
 	ns := func(d time.Duration) elect.Nanos { return elect.Nanos(d) }
 	r := &Runner{
@@ -224,8 +229,9 @@ func (r *Runner) view() (elect.View, elect.Nanos) {
 		}
 		v.Ready = r.cfg.Ready != nil && r.cfg.Ready()
 	}
+	v.Stalled = r.cfg.Stalled(r.cfg.Self)
 	for _, p := range s.Peers {
-		v.Peers = append(v.Peers, elect.Peer{ID: p.ID, Lag: p.Lag, Active: p.Active && !p.Learner})
+		v.Peers = append(v.Peers, elect.Peer{ID: p.ID, Lag: p.Lag, Active: p.Active && !p.Learner && !r.cfg.Stalled(p.ID)})
 	}
 	return v, now
 }

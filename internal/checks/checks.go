@@ -87,6 +87,11 @@ func (s *Set) Failures() (list []Failure) {
 	return list
 }
 
+// Stalled reports whether the check Stall is among the failures.
+func Stalled(list []Failure) bool {
+	return slices.ContainsFunc(list, func(f Failure) bool { return f.Kind == Stall })
+}
+
 // Metrics returns the writer of a gauge for each kind of check.
 func Metrics(failures func() []Failure) func(io.Writer) {
 	return func(w io.Writer) {

@@ -7,6 +7,7 @@ type Kind string
 
 // The checks.
 const (
+	Stall       Kind = "stall"
 	Memory      Kind = "memory"
 	Descriptors Kind = "descriptors"
 	Space       Kind = "space"
@@ -60,6 +61,9 @@ var all = []check{
 	{kind: MemoryLimit, text: "refuses new files, clones and snapshots",
 		remedy: "Remove files or snapshots, and run 'varve trash purge'. Or restart the master that is named with more " +
 			"memory, and with a higher master.memory-limit if that is set."},
+	{kind: Stall, text: "stands still",
+		remedy: "A leader hands over if another master can take over. Check whether a disk of that host hangs. " +
+			"If none does, the process starts again after five minutes; report the stacks in its log as a bug."},
 	{kind: Descriptors, text: "has run out of file descriptors",
 		remedy: "It accepts no connections. Raise its limit of open files (LimitNOFILE)."},
 	{kind: Space, text: "is running out of disk space",

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -29,6 +30,36 @@ func (l *Log) order(f func()) {
 	l.mu.Unlock()
 	poke(l.wake)
 }
+
+const probeEvery = 100 * time.Millisecond
+
+// Probe returns when the driver has had a turn and the write that was under way has ended, or when the log has ended.
+// It does not wait for a write that lacks space, which is Status.Trouble.
+func (l *Log) Probe() {
+	if l.trouble.Load() != nil {
+		return // orders would pile up
+	}
+	turned := make(chan struct{})
+	l.order(func() { close(turned) })
+	for turn, write := turned, l.w.busySince(); l.trouble.Load() == nil; {
+		if turn == nil && (write == 0 || write != l.w.busySince()) {
+			return
+		}
+		select {
+		case <-turn:
+			turn = nil
+		case <-l.done:
+			return
+		case <-time.After(probeEvery):
+		}
+	}
+}
+
+// Writing reports whether the log waits for its disk. It takes no lock.
+func (l *Log) Writing() bool { return l.w.busySince() != 0 }
+
+// HoldBack turns Config.Reluctant on or off, for a voter that cannot serve for a while.
+func (l *Log) HoldBack(on bool) { l.heldBack.Store(on) }
 
 // ForgetLeader says that the leader of term is surely dead: this voter is free
 // to vote for another one at once, and does not listen to what the dead one has

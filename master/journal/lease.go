@@ -133,7 +133,7 @@ func (l *Log) leaving(m *raftpb.Message) bool {
 		}
 		l.snaps[m.GetTo()] = l.ticks
 	case raftpb.MsgPreVote:
-		if l.cfg.Reluctant && !l.lease.campaign && l.ticks < l.lease.ledAt+reluctance {
+		if (l.cfg.Reluctant || l.heldBack.Load()) && !l.lease.campaign && l.ticks < l.lease.ledAt+reluctance {
 			return false
 		}
 	}

@@ -61,6 +61,7 @@ type Log struct {
 	lease    lease // see lease.go for who owns what
 	takeover atomic.Pointer[Takeover]
 	trouble  atomic.Pointer[string] // Status.Trouble; nil: none
+	heldBack atomic.Bool            // see HoldBack
 
 	// Owned by the driver.
 	rn       *raft.RawNode

@@ -29,6 +29,7 @@ import (
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/digest"
+	"github.com/varvefs/varve/internal/watchdog"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
@@ -49,6 +50,9 @@ type Config struct {
 	Sync     string        // durability: fsync (default) or quorum
 	Metrics  *metrics.Set
 	Log      *slog.Logger
+
+	// Stuck is called when the metalogger has stood still for minutes, and should end the process; nil: it goes on waiting.
+	Stuck func(error)
 
 	// Keys takes the place of Key, and follows a change of the cluster key.
 	Keys *auth.Keyring
@@ -80,6 +84,9 @@ type Metalogger struct {
 	done    chan struct{}
 	once    sync.Once
 	err     error // read after done
+
+	watchdog *watchdog.Watchdog
+	probes   chan struct{} // run takes them
 }
 
 // Start opens the log and joins the other voters.
@@ -105,6 +112,13 @@ func Start(cfg Config) (*Metalogger, error) {
 	m.wg.Go(m.collect)
 	m.wg.Go(func() { checks.Poll(m.ctx.Done(), m.checkResources) })
 	cfg.Metrics.RegisterMetricsWriter(checks.Metrics(m.checks.Failures))
+	m.probes = make(chan struct{})
+	m.watchdog = watchdog.New(watchdog.Config{
+		Parts: []watchdog.Part{{Name: "its changelog", Probe: m.log.Probe}, {Name: "its loop", Probe: m.probeLoop}},
+		Log:   cfg.Log, Stuck: cfg.Stuck, Futile: m.log.Writing,
+		Changed: func(stall error) { m.checks.Report(checks.Stall, stall) },
+	})
+	go m.watchdog.Run(m.ctx.Done())
 	go m.run()
 	return m, nil
 }
@@ -186,9 +200,21 @@ func (m *Metalogger) run() {
 			}
 		case <-t.C:
 			m.handOver()
+		case <-m.probes:
 		}
 	}
 }
+
+// probeLoop returns when run has had a turn, or has ended.
+func (m *Metalogger) probeLoop() {
+	select {
+	case m.probes <- struct{}{}:
+	case <-m.ctx.Done():
+	}
+}
+
+// Health is nil unless a part of this metalogger stands still.
+func (m *Metalogger) Health() error { return m.watchdog.Err() }
 
 // apply takes what the log has committed into the digest.
 func (m *Metalogger) apply(c *journal.Committed) error {
@@ -213,7 +239,7 @@ func (m *Metalogger) handOver() {
 	}
 	masters := map[uint64]bool{}
 	for _, b := range m.net.Beats() {
-		masters[b.ID] = b.What == wire.VoterMaster
+		masters[b.ID] = b.What == wire.VoterMaster && !checks.Stalled(b.Failures)
 	}
 	var best journal.Peer
 	for _, p := range s.Peers {

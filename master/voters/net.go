@@ -29,6 +29,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/digest"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/journal"
@@ -322,6 +323,13 @@ func (n *Net) Beats() []Beat {
 		p.mu.Unlock()
 	}
 	return list
+}
+
+// Stalled reports whether another voter's last beat says that it stands still.
+func (n *Net) Stalled(id uint64) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return checks.Stalled(n.beats[id].Failures)
 }
 
 // Tell sends a beat to all now, for news that should not wait for the next.

@@ -26,7 +26,7 @@ var slow = []string{
 	"TestHealthChecks", "TestFull", "TestPrometheus", "TestNeverReached", "TestReleasedTrash", "TestKillWaiting",
 	"TestMaintenance", "TestSick", "TestLittleMemory", "TestPrograms", "TestMooseFSTools", "TestMirrorCommands",
 	"TestDayAfterAPowerCut",
-	"TestClusterNetwork",
+	"TestClusterNetwork", "TestStalledLeader",
 }
 
 // Each test has a process of its own, and may change the environment and the variables of this package.

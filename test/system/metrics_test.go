@@ -16,13 +16,16 @@ import (
 )
 
 // scrape fetches the metrics of a daemon on a host; "": it does not answer.
-func (m machine) scrape(port string) string {
+func (m machine) scrape(port string) string { return m.get(port, "/metrics") }
+
+// get returns the head and the body of a page; "" if there is no answer.
+func (m machine) get(port, path string) string {
 	var conn net.Conn
 	if m.Do(func() (err error) { conn, err = net.Dial("tcp4", "127.0.0.1:"+port); return err }) != nil {
 		return ""
 	}
 	defer conn.Close()
-	_, err := io.WriteString(conn, "GET /metrics HTTP/1.0\r\n\r\n")
+	_, err := io.WriteString(conn, "GET "+path+" HTTP/1.0\r\n\r\n")
 	text, readErr := io.ReadAll(conn)
 	if errors.Join(err, readErr) != nil {
 		return ""

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -117,6 +118,9 @@ func (f *findings) standby() {
 				"leader-silent", wire.LevelWarning
 			p.Remedy = "That one does not answer this one's questions: look at the port for mounts and tools (9421) " +
 				"between both hosts."
+			if slices.ContainsFunc(f.Quorum.Voters, func(v Voter) bool { return v.ID == m.ID && checks.Stalled(v.Failures) }) {
+				p.Remedy = "That one stands still, and hands over when it can."
+			}
 		}
 	}
 	if f.Elected {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/internal/logqueue"
 )
 
 // ExitRefused is the exit status of a daemon that only the operator can help: EX_CONFIG of sysexits(3). The units name
@@ -48,8 +50,8 @@ func Serving(run func(*cobra.Command, []string) error) func(*cobra.Command, []st
 }
 
 // Announce reports to the parent and to the service manager that this server has started. Until stop is called it keeps
-// the line of 'systemctl status' equal to what state returns.
-func Announce(monitor string, state func() string) (stop func()) {
+// the line of 'systemctl status' equal to the error of health, or else to what state returns.
+func Announce(monitor string, health func() error, state func() string) (stop func()) {
 	NotifyParent(monitor, nil)
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return func() {}
@@ -57,12 +59,25 @@ func Announce(monitor string, state func() string) (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		for shown := ""; ctx.Err() == nil; time.Sleep(time.Second) {
-			if now := state(); now != shown && ctx.Err() == nil && notifySystemd("READY=1\n"+statusLine(now)) == nil {
+			var now string
+			if stall := health(); stall != nil {
+				now = "stands still: " + stall.Error()
+			} else {
+				now = state()
+			}
+			if now != shown && ctx.Err() == nil && notifySystemd("READY=1\n"+statusLine(now)) == nil {
 				shown = now
 			}
 		}
 	}()
 	return stop
+}
+
+// Abort ends a server that stands still, and so cannot be closed.
+func Abort(why error) {
+	logqueue.Print(slog.LevelError, "varve: "+why.Error())
+	logqueue.Flush(logqueue.Patience)
+	os.Exit(1)
 }
 
 // ShowStatus sets the line of 'systemctl status'.

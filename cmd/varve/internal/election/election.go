@@ -34,6 +34,7 @@ type Config struct {
 	Journal  *journal.Log
 	Line     *guard.Line  // nil without a supervisor
 	Ready    func() error // nil: it never serves
+	Stalled  func(voter uint64) bool
 	Log      *slog.Logger
 	Metrics  *metrics.Set
 }
@@ -68,6 +69,7 @@ func Start(cfg Config) (*Voter, error) {
 	rc := runner.Config{
 		Self: cfg.Quorum.ID, Masters: e.masters(nil), Timeout: cfg.Journal.ElectionTimeout(), Log: cfg.Journal,
 		Addresses: cfg.Line, Virtual: len(cfg.Settings.Master.VIP) > 0, Logger: cfg.Log, Metrics: cfg.Metrics,
+		Stalled: cfg.Stalled,
 	}
 	if cfg.Ready != nil {
 		rc.Ready = func() bool { return cfg.Ready() == nil }

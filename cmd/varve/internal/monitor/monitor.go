@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"sync/atomic"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -20,6 +21,8 @@ type Server struct {
 	server *http.Server
 	Mux    *http.ServeMux
 	Addr   string
+
+	health atomic.Pointer[func() error]
 }
 
 // Start listens on addr. ready gives nil once the daemon can do its work;
@@ -39,20 +42,37 @@ func Start(addr string, set *metrics.Set, ready func() error) (*Server, error) {
 		_, _ = w.Write(metricsPage(set)) // the client is gone
 		metrics.WriteProcessMetrics(w)
 	})
-	m.Mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	m.Mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := ready(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
-	})
+	m.Mux.HandleFunc("GET /healthz", verdict(m.healthy))
+	m.Mux.HandleFunc("GET /readyz", verdict(m.healthy, ready)) // in this order: ready may wait for what stands still
 	m.Mux.HandleFunc("GET /debug/pprof/", loopbackOnly(pprof.Index))
 	m.Mux.HandleFunc("GET /debug/pprof/profile", loopbackOnly(pprof.Profile))
 	m.Mux.HandleFunc("GET /debug/pprof/trace", loopbackOnly(pprof.Trace))
 	m.server = &http.Server{Handler: m.Mux, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10}
 	go func() { _ = m.server.Serve(l) }() // until Close
 	return m, nil
+}
+
+// SetHealth has /healthz and /readyz fail while health, which must not block, returns an error.
+func (m *Server) SetHealth(health func() error) { m.health.Store(&health) }
+
+func (m *Server) healthy() error {
+	if health := m.health.Load(); health != nil {
+		return (*health)()
+	}
+	return nil
+}
+
+// verdict answers with the first error of the checks, or with "ok".
+func verdict(checks ...func() error) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		for _, check := range checks {
+			if err := check(); err != nil {
+				http.Error(w, err.Error(), http.StatusServiceUnavailable)
+				return
+			}
+		}
+		fmt.Fprintln(w, "ok")
+	}
 }
 
 // loopbackOnly hides a page from other hosts: profiles reveal too much. A proxy on this host stands for them.
