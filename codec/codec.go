@@ -13,6 +13,7 @@ package codec
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -85,6 +86,17 @@ func DecodePrefix(b []byte, f Fields) ([]byte, error) {
 	}
 	return b[c.off:], nil
 }
+
+// ErrNewer is in the error for stored data that is whole, but has something that this version does not know.
+var ErrNewer error = newer{}
+
+type newer struct{}
+
+func (newer) Error() string {
+	return "it was written by a newer release of Varve; install that release on this machine again"
+}
+
+func (newer) Unwrap() error { return errors.ErrUnsupported }
 
 // Decoding tells a Fields method which way it runs.
 func (c *Codec) Decoding() bool { return c.decoding }

@@ -75,11 +75,12 @@ func (l *loop) observeQuorum(log *journal.Status) report.Quorum {
 	if net == nil {
 		return q
 	}
+	q.Required = l.requiredFeatures()
 	for _, b := range l.otherVoters() {
 		v := report.Voter{
 			VoterBeat: b.VoterBeat, Heard: !b.At.IsZero(), Age: int64(now.Sub(b.At)), ClockAhead: int64(b.Ahead),
 			Due: b.Due, Trouble: b.Trouble, Usurped: b.Usurped, Disagrees: voters.Disagrees(members, log.Applied, &b.VoterBeat),
-			Diverged: digests.Differs(b.ID), Foreign: l.foreign(&b.VoterBeat),
+			Diverged: digests.Differs(b.ID), Foreign: l.foreign(&b.VoterBeat), Features: b.Features,
 		}
 		for _, p := range log.Peers {
 			if p.ID == b.ID {

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/master"
 )
 
 func TestVoterAwaitsItsDirectory(t *testing.T) {
@@ -28,5 +31,24 @@ func TestVoterAwaitsItsDirectory(t *testing.T) {
 		if made, _ := os.ReadDir(point); err == nil || !strings.Contains(err.Error(), note) || len(made) > 0 {
 			t.Errorf("%s: %v; below the mount point is %v", role, err, made)
 		}
+	}
+}
+
+func TestMasterRefusesNewerChangelog(t *testing.T) {
+	file, write := settingsFile(t)
+	write("[master]\ndir = 'DIR/m'\nstate = ''\nhttp = ''\nclients = '127.0.0.1:0'\nchunkservers = '127.0.0.1:0'")
+	m, err := master.Start(master.Config{
+		Dir: filepath.Dir(file) + "/m", Key: make([]byte, 32), ClientAddr: "127.0.0.1:0", ServerAddr: "127.0.0.1:0",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Log().Propose(append([]byte{0xff, 0x3f}, make([]byte, 32)...), nil); err != nil {
+		t.Fatal(err)
+	}
+	<-m.Done()
+	err = execute(t.Context(), "master", "--config", file)
+	if !errors.As(err, &daemon.Refusal{}) || !strings.Contains(err.Error(), "written by a newer release") {
+		t.Error(err)
 	}
 }

@@ -224,14 +224,19 @@ func (d *decoder) header() error {
 		return d.damaged("this is not an image")
 	}
 	if v := binary.LittleEndian.Uint32(d.buf[len(magic):]); v != version {
-		return d.damaged("format version %d; this version of varve reads version %d", v, version)
+		// The header has no checksum of its own. If the first block fits that of this version, only the number is damaged.
+		d.sum = chunk.Sum(binary.LittleEndian.AppendUint32([]byte(magic), version))
+		if _, _, err := d.block(); err == nil || v < version {
+			return &DamageError{Section: "header", Reason: fmt.Sprintf("format version %d should be %d", v, version)}
+		}
+		return fmt.Errorf("format version %d, and this program reads version %d: %w", v, version, codec.ErrNewer)
 	}
 	d.sum = chunk.Sum(d.buf)
 	d.end.bytes = uint64(len(d.buf))
 	return nil
 }
 
-// Read reads an image and checks all of it. Damage is a *DamageError.
+// Read reads an image and checks all of it. Damage is a *DamageError; an image of a later version gives codec.ErrNewer.
 func Read(r io.Reader) (*state.State, Meta, error) {
 	d := newDecoder(r)
 	load := state.NewLoader()

@@ -174,7 +174,7 @@ func decodeHeader(b []byte) (header, error) {
 	}
 	// The version is checked before anything that a later version may have moved.
 	if v := binary.LittleEndian.Uint32(b[8:]); v != formatVersion {
-		return h, fmt.Errorf("format version %d; this program reads version %d", v, formatVersion)
+		return h, fmt.Errorf("format version %d, and this program reads version %d: %w", v, formatVersion, codec.ErrNewer)
 	}
 	if _, err := codec.DecodePrefix(b[8:page], &h); err != nil {
 		return h, fmt.Errorf("%w: %w", errHeader, err)

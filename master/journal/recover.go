@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/master/journal/files"
 )
@@ -117,6 +118,9 @@ func (r *recovery) heads(numbers []uint64) ([]header, error) {
 		if err == nil {
 			heads = append([]header{h}, heads...)
 			continue
+		}
+		if errors.Is(err, codec.ErrNewer) {
+			return nil, fmt.Errorf("%s: %w", r.path(n), err)
 		}
 		bad := &CorruptError{File: r.path(n), Offset: 0, Why: err.Error()}
 		if len(heads) == 0 || heads[0].Before.Index > r.applied.Index {

@@ -1,20 +1,10 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/varvefs/varve/codec"
 )
-
-// laterRelease is the cause of an error about intact data that this release does not know.
-type laterRelease struct{}
-
-func (laterRelease) Error() string {
-	return "it was written by a newer version of varve; install that version on this machine again"
-}
-
-func (laterRelease) Unwrap() error { return errors.ErrUnsupported }
 
 // Entry is one line of the changelog.
 type Entry struct {
@@ -112,7 +102,7 @@ func (e *Entry) Fields(c *codec.Codec) {
 	}
 	if c.Decoding() {
 		if e.Op = newOp(code &^ hasCheckpoint); e.Op == nil {
-			c.Fail(fmt.Errorf("unknown op code %d: %w", code, laterRelease{}))
+			c.Fail(fmt.Errorf("unknown op code %d: %w", code, codec.ErrNewer))
 			return
 		}
 	}

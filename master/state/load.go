@@ -39,7 +39,7 @@ func (l *Loader) Block(section string, block []byte) error {
 	case section == sectionState:
 		return fmt.Errorf("there are two sections %q", sectionState)
 	case c == nil:
-		return fmt.Errorf("section %q is unknown", section)
+		return fmt.Errorf("section %q is unknown: %w", section, codec.ErrNewer)
 	}
 	n, err := c.loadBlock(block, l.have[section])
 	if err == nil && n > l.want[section]-l.have[section] {
@@ -58,7 +58,7 @@ func (l *Loader) outline(block []byte) error {
 		tableLen{sectionSessions, out.sessions}, tableLen{sectionServers, out.servers}, tableLen{sectionOrphans, out.orphans})
 	for _, t := range out.tables {
 		if l.sections[t.name] == nil {
-			return fmt.Errorf("table %q is unknown: %w", t.name, laterRelease{})
+			return fmt.Errorf("table %q is unknown: %w", t.name, codec.ErrNewer)
 		}
 		l.want[t.name] = t.n
 	}

@@ -67,6 +67,7 @@ const views = {
   "misplaced-parts": ["chunks", "See the stripes"], "coding-blocked": ["chunks", "See the stripes"],
   "no-leader": ["masters", "See the masters"], "few-voters": ["masters", "See the masters"], "voter-trouble": ["masters", "See the masters"], "voter-down": ["masters", "See the masters"],
   "voter-disagrees": ["masters", "See the masters"], "voter-diverged": ["masters", "See the masters"], "voter-foreign": ["masters", "See the masters"],
+  "voter-outdated": ["masters", "See the masters"],
 };
 
 // more is the link to what a problem is about; null: there is none.

@@ -19,6 +19,8 @@ type Quorum struct {
 	Members      []Member // empty: the changelog is not founded
 	Voters       []Voter  // the others, of the changelog or of the settings
 	Margin       int      // how many more voters have this master's digest than another
+
+	Required wire.Features // that all masters have once had, and that the changelog may use
 }
 
 // Member is a voter that the changelog has.
@@ -40,6 +42,8 @@ type Voter struct {
 	Disagrees  bool   // about who the voters are
 	Diverged   bool   // its digest is not this master's
 	Foreign    bool   // its changelog is not this cluster's
+
+	Features wire.Features // 0: unknown
 
 	// Known to the leader only:
 	Match    uint64
@@ -172,6 +176,7 @@ func (f *findings) voters() {
 	f.disagreements()
 	f.divergence()
 	f.foreigners()
+	outdated := f.outdated()
 	var down []string
 	there, voters := 0, 0
 	for _, m := range s.Masters {
@@ -204,10 +209,42 @@ func (f *findings) voters() {
 		Remedy: "Start it again on its host: systemctl restart varve-master, or varve-metalogger. One that is lost " +
 			"for good is replaced with 'varve master remove NUMBER' and 'varve master add'.",
 	}
+	if outdated {
+		p.Remedy = "First see what is said about its version. " + p.Remedy
+	}
 	if there <= voters/2+1 { // the next one that fails stops all changes, if they have not stopped already
 		p.Level = wire.LevelRisk
 	}
 	f.add(p)
+}
+
+// outdated reports the masters of an earlier release that are down or behind, and whether one of them is down. Such a
+// master cannot apply what was logged after the last master had been upgraded. Its own heartbeats may have lowered
+// Quorum.Required since, so one that has those features is a suspect, too.
+func (f *findings) outdated() (down bool) {
+	for i := range f.Quorum.Voters {
+		v := &f.Quorum.Voters[i]
+		s := f.Quorum.describeVoter(v, true)
+		listed := slices.ContainsFunc(f.status.Masters, func(m wire.MasterStatus) bool { return m.ID == v.ID })
+		behind := s.Down || s.Lag != nil && *s.Lag > 0
+		if !listed || !behind || v.What != wire.VoterMaster || v.Features == 0 || v.Features.Has(wire.Supported) {
+			continue
+		}
+		down = down || s.Down
+		install := fmt.Sprintf("version %s on its host again, and start it. Its files are sound.", f.Self.Version)
+		p := wire.Problem{
+			Kind: "voter-outdated", Level: wire.LevelWarning, Remedy: "Install " + install,
+			Text: fmt.Sprintf("Voter %d (%s) has version %s, which is too old for this changelog.", v.ID, v.Raft, v.Version),
+		}
+		if v.Features.Has(f.Quorum.Required) {
+			p.Level, p.Remedy = wire.LevelNote, "If its log says 'unknown op code' or that an image is damaged, install "+install
+			p.Text = fmt.Sprintf("Voter %d (%s) does not keep up, and has the earlier version %s.", v.ID, v.Raft, v.Version)
+			f.notes = append(f.notes, p)
+			continue
+		}
+		f.add(p)
+	}
+	return down
 }
 
 // disagreements reports the voters that count other majorities than this one.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/internal/logqueue"
 )
 
@@ -37,11 +38,14 @@ func Refuse(err error) error {
 var ErrChildRefused = Refusal{errors.New("the master cannot go on, and has logged why")}
 
 // Serving is Reporting for a server. The service manager learns why it failed, too, and not even that message waits for
-// the log.
+// the log. Data of a newer release is a Refusal.
 func Serving(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return Reporting(func(c *cobra.Command, args []string) error {
 		Logger("")
 		err := run(c, args)
+		if errors.Is(err, codec.ErrNewer) {
+			err = Refusal{err}
+		}
 		if err != nil && !errors.Is(err, ErrChildRefused) {
 			ShowStatus(err.Error())
 		}
