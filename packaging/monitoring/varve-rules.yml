@@ -1,6 +1,8 @@
 # What an operator must not miss. "job" is the cluster, as in prometheus.yml.
+# Each group has its own interval: with the default of a minute, alerts would come that much later than they say.
 groups:
   - name: varve-data
+    interval: 15s
     rules:
       - alert: VarveDataMissing
         expr: max by (job) (varve_master_chunks_missing) > 0
@@ -82,6 +84,7 @@ groups:
           summary: "The disk {{ $labels.dir }} of {{ $labels.instance }} has returned wrong bytes"
           description: "The copy is replaced by a good one. If it happens again, replace the disk."
   - name: varve-masters
+    interval: 5s
     rules:
       - alert: VarveNoLeader
         expr: >-
@@ -92,7 +95,7 @@ groups:
         annotations:
           summary: "No master of {{ $labels.job }} leads: nothing can be changed"
           description: "A majority of masters and metaloggers must run and reach each other. 'varve status' on any of them says which are missing."
-      - alert: VarveMasterBehind
+      - alert: VarveVoterLags
         expr: max by (job, voter) (varve_journal_voter_lag_entries) > 10000
         for: 5m
         labels: {severity: warning}
@@ -133,6 +136,7 @@ groups:
           summary: "Another host claims the virtual address that {{ $labels.instance }} has"
           description: "Two hosts with one address: look for keepalived or a static address that is left from before."
   - name: varve-servers
+    interval: 15s
     rules:
       # The targets whose drain has ended. One that is stopped stays so, also when the masters have forgotten it.
       - record: varve:drained

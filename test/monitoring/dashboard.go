@@ -23,6 +23,12 @@ type panel struct {
 // query is one line of a chart. $job stands for the cluster.
 type query struct{ expr, legend string }
 
+// noData is what a number shows while nothing answers for it. Grafana would go on showing its last value, in green.
+const noData = -1
+
+// current is the query of a number.
+func (q query) current() string { return fmt.Sprintf("(%s) or vector(%d)", q.expr, noData) }
+
 // section is a row of the dashboard that can be folded.
 type section struct {
 	title  string
@@ -110,9 +116,17 @@ type (
 		UID  string `json:"uid"`
 	}
 	target struct {
-		Expr   string `json:"expr"`
-		Legend string `json:"legendFormat"`
-		RefID  string `json:"refId"`
+		Expr    string `json:"expr"`
+		Legend  string `json:"legendFormat"`
+		RefID   string `json:"refId"`
+		Instant bool   `json:"instant,omitempty"`
+	}
+	mapped struct {
+		Text string `json:"text"`
+	}
+	mapping struct {
+		Type    string            `json:"type"`
+		Options map[string]mapped `json:"options"`
 	}
 	place struct {
 		H int `json:"h"`
@@ -132,6 +146,7 @@ type (
 		Unit       string     `json:"unit"`
 		Min        *float64   `json:"min,omitempty"`
 		Thresholds thresholds `json:"thresholds"`
+		Mappings   []mapping  `json:"mappings,omitempty"`
 	}
 	fieldConfig struct {
 		Defaults  defaults   `json:"defaults"`
@@ -198,14 +213,11 @@ func Dashboard() ([]byte, error) {
 			}
 			at := drawn{ID: len(d.Panels) + 1, Type: p.kind, Title: p.title, GridPos: place{high, p.wide, x, y}, Datasource: source, FieldConfig: &fieldConfig{Overrides: []struct{}{}}}
 			at.FieldConfig.Defaults = defaults{Unit: p.unit, Min: &zero, Thresholds: thresholds{"absolute", []step{{"green", nil}}}}
-			if p.least > 0 {
-				at.FieldConfig.Defaults.Thresholds.Steps = []step{{"red", nil}, {"green", &p.least}}
-			}
-			if p.alarm > 0 {
-				at.FieldConfig.Defaults.Thresholds.Steps = append(at.FieldConfig.Defaults.Thresholds.Steps, step{"red", &p.alarm})
-			}
 			for i, q := range p.shows {
-				at.Targets = append(at.Targets, target{q.expr, q.legend, string(rune('A' + i))})
+				at.Targets = append(at.Targets, target{Expr: q.expr, Legend: q.legend, RefID: string(rune('A' + i))})
+			}
+			if p.kind == "stat" {
+				p.drawNumber(&at)
 			}
 			d.Panels = append(d.Panels, at)
 			x += p.wide
@@ -218,6 +230,34 @@ func Dashboard() ([]byte, error) {
 	enc.SetIndent("", " ")
 	err := enc.Encode(&d)
 	return b.Bytes(), err
+}
+
+// drawNumber makes a panel show the current value, in red if that is bad or there is none.
+func (p *panel) drawNumber(at *drawn) {
+	at.Targets[0].Expr, at.Targets[0].Instant = p.shows[0].current(), true
+	d := &at.FieldConfig.Defaults
+	d.Mappings = []mapping{{"value", map[string]mapped{fmt.Sprint(noData): {"no data"}}}}
+	d.Thresholds.Steps = []step{{"red", nil}, {"green", &p.least}}
+	if p.alarm > 0 {
+		d.Thresholds.Steps = append(d.Thresholds.Steps, step{"red", &p.alarm})
+	}
+}
+
+// RedNumbers are queries for the numbers of a cluster, by title, that have a result while the number is red.
+func RedNumbers(job string) map[string]string {
+	red := map[string]string{}
+	for _, s := range sections {
+		for _, p := range s.panels {
+			if p.kind != "stat" {
+				continue
+			}
+			value := "(" + strings.ReplaceAll(p.shows[0].current(), "$job", job) + ")"
+			if red[p.title] = fmt.Sprintf("%s < %v", value, p.least); p.alarm > 0 {
+				red[p.title] += fmt.Sprintf(" or %s >= %v", value, p.alarm)
+			}
+		}
+	}
+	return red
 }
 
 // Queries are those of all panels, for a cluster and a time over which rates are taken.

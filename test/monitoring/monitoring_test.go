@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/test/process"
@@ -35,6 +37,35 @@ func TestRules(t *testing.T) {
 	for _, args := range [][]string{{"check", "config", files + "prometheus.yml"}, {"test", "rules", "testdata/alerts.yml"}} {
 		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)
+		}
+	}
+}
+
+func read(t *testing.T, name string) string {
+	text, err := os.ReadFile(files + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// TestFitsAnyPrometheus: nothing depends on the section "global", which belongs to the site.
+func TestFitsAnyPrometheus(t *testing.T) {
+	config, rules := read(t, "prometheus.yml"), read(t, "varve-rules.yml")
+	if strings.Contains(config, "global:") || !strings.Contains(config, "    scrape_interval:") {
+		t.Error("the job does not have its own interval")
+	}
+	if timed := regexp.MustCompile(`- name: .*\n +interval: \d+s`).FindAllString(rules, -1); len(timed) != strings.Count(rules, "- name: ") {
+		t.Errorf("only these groups have their own interval: %q", timed)
+	}
+	for _, alert := range regexp.MustCompile(`alert: .*\n`).FindAllString(rules, -1) {
+		if strings.Count(rules, alert) > 1 {
+			t.Errorf("there is more than one %s", alert)
+		}
+	}
+	for _, target := range regexp.MustCompile(`(\w+):94\d\d[],]`).FindAllStringSubmatch(config, -1) {
+		if !strings.Contains(read(t, "../six-machines/hosts"), " "+target[1]+"\n") {
+			t.Errorf("%s is no host of the six-machine plan", target[1])
 		}
 	}
 }

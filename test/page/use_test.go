@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/varvefs/varve/test/process"
@@ -203,4 +204,21 @@ func TestYoungHistory(t *testing.T) {
 	}
 	p := open(t, a, "charts")
 	p.until("document.querySelector('varve-chart svg')?.getAttribute('aria-label').includes('the last 5 min.')")
+}
+
+// TestCausesAndFailovers: the overview begins with what is down, and its charts mark each failover.
+func TestCausesAndFailovers(t *testing.T) {
+	a := busy(3, 2)
+	s := a["status"].(*wire.Status)
+	s.Advice = []wire.Problem{
+		{Kind: "under-goal", Level: wire.LevelRisk, Text: "consequence"},
+		{Kind: "server-down", Level: wire.LevelWarning, Text: "cause"},
+	}
+	a["events"] = wire.EventList{Events: []wire.Event{
+		{Time: s.Time - int64(40*time.Minute), Kind: wire.EventMasterFailover},
+		{Time: s.Time - int64(20*time.Minute), Kind: wire.EventMasterFailover},
+	}}
+	p := open(t, a, "overview")
+	p.until("document.querySelector('.problems li')?.textContent.includes('cause')")
+	p.until("document.querySelector('varve-chart')?.querySelectorAll('.event').length === 2")
 }

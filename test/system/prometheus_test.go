@@ -35,7 +35,7 @@ func watch(c *cluster, targets map[string][]string) *prometheus {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(rules, nil)
+	text := regexp.MustCompile(`(?m)^ +(for|interval): .*\n`).ReplaceAll(rules, nil)
 	conf := "global: {scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}\nrule_files: [rules.yml]\nscrape_configs:\n- job_name: varve\n  static_configs:\n"
 	for role, list := range targets {
 		conf += fmt.Sprintf("  - {targets: [%s], labels: {role: %s}}\n", strings.Join(list, ", "), role)
@@ -115,6 +115,9 @@ func TestPrometheus(t *testing.T) {
 	c.until(time.Minute, "a cluster that is well has no alerts", func() bool {
 		return p.ask(`absent(ALERTS{alertname!~"VarveChangelogSlow|VarveDiskSlow|VarveMasterBusy|VarveFailover"})`) != nil
 	})
+	for title, red := range monitoring.RedNumbers("varve") {
+		c.until(time.Minute, title+" is green", func() bool { return p.ask("absent("+red+")") != nil })
+	}
 	hideDirectory(c, p)
 	starve(c, p) // long before the failover: its ports rest for up to a second afterwards
 
@@ -167,6 +170,11 @@ func TestPrometheus(t *testing.T) {
 	p.fires(c, "VarveCopiesTooFew")
 	c.stop("master")
 	p.fires(c, "VarveNoLeader")
+	for title, red := range monitoring.RedNumbers("varve") {
+		if title != "Space used" { // which the chunkservers still report
+			c.until(time.Minute, title+" is red", func() bool { return p.ask(red) != nil })
+		}
+	}
 }
 
 // starve leaves the metalogger without file descriptors until the alert fires.

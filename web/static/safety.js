@@ -40,8 +40,12 @@ function guess(s) {
   return s.problems?.length ? "warning" : "good";
 }
 
-// advice is the list of problems, the worst first.
-export const advice = (s) => s.advice ?? (s.problems ?? []).map((text) => ({ text, level: "warning" }));
+// What is down comes before the risks that follow from it, but after a loss.
+const causes = ["voter-down", "server-down", "disk-failed", "disk-missing"];
+const rank = (p) => p.level === "lost" || p.kind === "no-leader" ? 0 : causes.includes(p.kind) ? 1 : 2;
+
+// advice is the list of problems: losses, causes, and then the worst first.
+export const advice = (s) => s.advice?.slice().sort((a, b) => rank(a) - rank(b)) ?? (s.problems ?? []).map((text) => ({ text, level: "warning" }));
 
 const fewProblems = 8;
 

@@ -109,10 +109,10 @@ tests:
     input_series:
       - {series: 'varve_journal_voter_lag_entries{job="varve",instance="m1",voter="2"}', values: '0x5 20000x30'}
     promql_expr_test:
-      - {expr: 'ALERTS{alertname="VarveMasterBehind", alertstate="firing"}', eval_time: 9m}
-      - expr: 'ALERTS{alertname="VarveMasterBehind", alertstate="firing"}'
+      - {expr: 'ALERTS{alertname="VarveVoterLags", alertstate="firing"}', eval_time: 9m}
+      - expr: 'ALERTS{alertname="VarveVoterLags", alertstate="firing"}'
         eval_time: 12m
-        exp_samples: [{labels: 'ALERTS{alertname="VarveMasterBehind", alertstate="firing", severity="warning", job="varve", voter="2"}', value: 1}]
+        exp_samples: [{labels: 'ALERTS{alertname="VarveVoterLags", alertstate="firing", severity="warning", job="varve", voter="2"}', value: 1}]
   - interval: 1m
     input_series:
       - {series: 'varve_master_loop_busy_ratio{job="varve",instance="m1"}', values: '0.2x5 0.99x30'}

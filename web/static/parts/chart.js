@@ -42,7 +42,7 @@ class Chart extends HTMLElement {
     const old = this.#model;
     this.#model = m;
     if (!this.#width) return;
-    if (old.lines === m.lines && old.marks?.[0]?.time === m.marks?.[0]?.time) this.mark();
+    if (old.lines === m.lines && old.marks?.[0]?.time === m.marks?.[0]?.time && old.marks?.length === m.marks?.length) this.mark();
     else this.#draw();
   }
 
@@ -105,10 +105,10 @@ class Chart extends HTMLElement {
           this.#x(t) < this.#width - 1.7 * em && this.#x(t) > left + 0.7 * em &&
           [element("line", { class: "grid", x1: this.#x(t), x2: this.#x(t), y1: above, y2: bottom }),
             element("text", { class: "wide", x: this.#x(t), y: bottom + 1.1 * em }, text)]),
-        (m.marks ?? []).filter((k) => k.time / 1e6 > this.#begin && k.time < m.end).map((k) => {
-          const x = this.#x(k.time / 1e6), atEnd = x > this.#width - 6 * em;
+        (m.marks ?? []).filter((k) => k.time / 1e6 > this.#begin && k.time < m.end).map((k, i) => {
+          const x = this.#x(k.time / 1e6), atEnd = x > this.#width - 6 * em; // only the first has its text: they may be close
           return element("g", { class: "event" }, element("line", { x1: x, x2: x, y1: above, y2: bottom }),
-            element("text", { class: atEnd && "high", x: x + (atEnd ? -0.3 : 0.3) * em, y: above + 0.7 * em }, k.text));
+            i === 0 && element("text", { class: atEnd && "high", x: x + (atEnd ? -0.3 : 0.3) * em, y: above + 0.7 * em }, k.text));
         }),
         m.lines.map((l, i) => {
           const { line, ground } = this.#paths(l.values);

@@ -72,5 +72,9 @@ export function charts(of, { chosen, marks, first = "hour", span = chosenSpan(fi
   });
 }
 
-// failovers marks the last change of the leading master.
-export const failovers = (s) => s?.failover?.from ? [{ time: s.failover.time, text: "failover" }] : [];
+// failovers marks the changes of the leading master, the newest first. A master without events knows only the last one.
+export function failovers(s) {
+  const logged = ask("events", { kind: "master-failover", count: 100 }).value?.events.filter((e) => e.kind === "master-failover") ?? [];
+  const list = logged.length ? logged : s?.failover?.from ? [s.failover] : [];
+  return list.map(({ time }) => ({ time, text: "failover" })).reverse();
+}

@@ -181,18 +181,32 @@ func adviceText(p *wire.Problem) string {
 	return output.Escape(text)
 }
 
-// printAdvice shows the problems, the worst first, what is as an operator has ordered it, and what is being copied.
+// causesFirst puts what is down before the risks that follow from it, but after a loss. The page does the same.
+func causesFirst(advice []wire.Problem) []wire.Problem {
+	rank := func(p wire.Problem) int {
+		switch {
+		case p.Level == wire.LevelLost || p.Kind == "no-leader":
+			return 0
+		case slices.Contains([]string{"voter-down", "server-down", "disk-failed", "disk-missing"}, p.Kind):
+			return 1
+		}
+		return 2
+	}
+	return slices.SortedStableFunc(slices.Values(advice), func(a, b wire.Problem) int { return rank(a) - rank(b) })
+}
+
+// printAdvice shows the problems, what is as an operator has ordered it, and what is being copied.
 func printAdvice(out io.Writer, st *wire.Status) {
 	open := map[string]bool{}
 	for _, text := range st.Problems {
 		open[text] = true
 	}
 	var notes []string
-	for i := range st.Advice {
-		if p := &st.Advice[i]; open[p.Text] {
-			fmt.Fprintf(out, "PROBLEM: %s\n", adviceText(p))
+	for _, p := range causesFirst(st.Advice) {
+		if open[p.Text] {
+			fmt.Fprintf(out, "PROBLEM: %s\n", adviceText(&p))
 		} else {
-			notes = append(notes, adviceText(p))
+			notes = append(notes, adviceText(&p))
 		}
 	}
 	if len(st.Advice) == 0 { // a master of an earlier version gives none

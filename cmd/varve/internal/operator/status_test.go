@@ -113,3 +113,16 @@ func TestStatusShowsSSDs(t *testing.T) {
 		t.Error(out.String())
 	}
 }
+
+func TestCausesFirst(t *testing.T) {
+	var kinds string
+	for _, p := range causesFirst([]wire.Problem{
+		{Kind: "missing", Level: wire.LevelLost}, {Kind: "under-goal", Level: wire.LevelRisk},
+		{Kind: "quota", Level: wire.LevelWarning}, {Kind: "server-down", Level: wire.LevelWarning},
+	}) {
+		kinds += p.Kind + " "
+	}
+	if kinds != "missing server-down under-goal quota " {
+		t.Error(kinds)
+	}
+}

@@ -137,6 +137,7 @@ func (v *verdict) checkProblems(st *wire.Status) {
 	for i := range st.Advice {
 		switch p := &st.Advice[i]; {
 		case p.Kind == "credential-expires": // is no matter of machines
+		case p.Kind == "check-memory-limit": // its remedy is a restart with more memory
 		case p.Kind == "voter-down": // checkVoters names them
 		case p.Level == wire.LevelRisk || slices.Contains(unsafeKinds, p.Kind):
 			v.waits = append(v.waits, adviceText(p))
