@@ -54,6 +54,12 @@ func parseDir(text string) (e dirEntry, err error) {
 	return e, nil
 }
 
+// DirOf returns the directory or device that an entry of Config.Dirs names, without its marks and labels.
+func DirOf(entry string) string {
+	e, _ := parseDir(entry) // Config.Check says what is wrong with it
+	return filepath.Clean(e.path)
+}
+
 // dirList is the entries of Config.Dirs.
 type dirList []dirEntry
 

@@ -71,6 +71,29 @@ func (c *cluster) says(want string, args ...string) {
 	}
 }
 
+// TestDiskRemove: one command removes a disk, and 'forget' works right after a reload.
+func TestDiskRemove(t *testing.T) {
+	c := start(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
+	a, b, last := t.TempDir(), t.TempDir(), t.TempDir()
+	s := c.ownChunkd(a, b, last)
+	c.until(time.Minute, "the disks serve", func() bool { return strings.Count(c.varve("disk", "list"), " ok ") == 4 })
+	c.sh(`for i in $(seq 20); do seq 50000 > $M/f$i; done; sync $M`)
+	c.drainsAre()
+	if out, err := c.try("disk", "remove", "/absent"); err == nil || !strings.Contains(out, "this host") {
+		t.Errorf("a disk that is not there: %v\n%s", err, out)
+	}
+	c.says("is removed", "disk", "remove", a+"/")
+	c.sh("if grep -F " + a + " " + s.config + "; then false; fi")
+	c.varve("disk", "drain", "--wait", b)
+	s.configure(last)
+	c.varve("disk", "forget", b)
+	c.drainsAre()
+	if out := c.varve("disk", "list"); strings.Contains(out, a) || strings.Contains(out, b) {
+		t.Error(out)
+	}
+	c.sh(`for f in ` + c.second() + `/f*; do seq 50000 | cmp - "$f"; done`)
+}
+
 // TestDrain retires the disks of a chunkserver as the manual says: one by command, one by *, and the last one.
 func TestDrain(t *testing.T) {
 	c := start(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")

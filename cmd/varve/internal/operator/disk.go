@@ -17,9 +17,9 @@ import (
 
 // DiskCommand is 'varve disk'.
 func DiskCommand() *cobra.Command {
-	c := &cobra.Command{Use: "disk", Short: "list the disks of all chunkservers; label, drain or forget one"}
+	c := &cobra.Command{Use: "disk", Short: "list the disks of all chunkservers; label, drain, remove or forget one"}
 	c.AddCommand(diskListCommand(), drainableDisk.drainCommand(), drainableDisk.undrainCommand(), diskForgetCommand())
-	c.AddCommand(diskLabelCommand(), discardLogCommand())
+	c.AddCommand(diskRemoveCommand(), diskLabelCommand(), discardLogCommand())
 	return c
 }
 
@@ -128,7 +128,7 @@ func diskForgetCommand() *cobra.Command {
 			return err
 		}
 		defer cl.Close()
-		r, err := cl.ForgetDisk(c.Context(), args[0], force)
+		r, err := forgetDisk(c.Context(), cl, args[0], force)
 		if err != nil {
 			return err
 		}

@@ -60,10 +60,8 @@ func (k *drainable) drainCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if wait && d.State == wire.DrainRunning {
-			fmt.Fprintf(c.ErrOrStderr(), "%s is being drained: %s\n", drainTitle(d), drainProgress(d))
-			w := drainWaiter{list: a.drains, notes: c.ErrOrStderr(), every: drainPoll}
-			if d, err = w.wait(c.Context(), d); err != nil {
+		if wait {
+			if d, err = a.awaitDrain(d); err != nil {
 				return err
 			}
 		}
@@ -134,6 +132,16 @@ func (a *asker) drains(ctx context.Context) ([]wire.DrainStatus, error) {
 		a.close()
 	}
 	return list, err
+}
+
+// awaitDrain returns a drain when it has ended.
+func (a *asker) awaitDrain(d *wire.DrainStatus) (*wire.DrainStatus, error) {
+	if d.State != wire.DrainRunning {
+		return d, nil
+	}
+	fmt.Fprintf(a.c.ErrOrStderr(), "%s is being drained: %s\n", drainTitle(d), drainProgress(d))
+	w := drainWaiter{list: a.drains, notes: a.c.ErrOrStderr(), every: drainPoll}
+	return w.wait(a.c.Context(), d)
 }
 
 // drainWaiter waits for the end of a drain, however long no master answers.
