@@ -112,10 +112,10 @@ After=remote-fs.target varve-mount@mnt-varve.service
 [Service]
 ExecStart=/share/tool write-files /mnt/varve /share/records
 [Install]
-WantedBy=multi-user.target
+WantedBy=multi-user.target varve-mount@mnt-varve.service
 `
 
-// startWriters starts the writers, now and at each boot.
+// startWriters starts the writers, now and whenever the mount starts.
 func (c *sixMachines) startWriters() {
 	self, err := os.Executable()
 	c.check(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
+	"github.com/varvefs/varve/wire"
 )
 
 // TestUpgradeAndBack follows docs/operating/upgrades.md from the last release, under writers: half way and back, then
@@ -18,7 +19,11 @@ func TestUpgradeAndBack(t *testing.T) {
 	s.OfferRelease(release)
 	seeds.Run(t, func(t *testing.T, seed uint64) {
 		c := bootSix(s, seed)
-		m.install[3] = strings.Replace(m.install[3], "varve status --wait", newProgram+" status --wait", 1)
+		for i := range m.install {
+			for _, lacking := range []string{" status --wait", " check-config"} { // 0.6.0 has neither
+				m.install[i] = strings.ReplaceAll(m.install[i], "varve"+lacking, newProgram+lacking)
+			}
+		}
 		c.deploy(m.install, release)
 		c.host("metalogger").Run("systemctl enable --now varve-chunkd")
 		for _, name := range []string{"master2", "client"} {
@@ -31,7 +36,6 @@ func TestUpgradeAndBack(t *testing.T) {
 			t.Helper()
 			c.step(what)
 			c.master1.Paste(m.upgrade[0] + block + "[ $? = 0 ]") // bash -e ignores a failure before &&
-			c.client.Run("systemctl start writers")
 			c.awaitWrites()
 			c.checkVersions(release, upgraded)
 			c.verify()
@@ -41,6 +45,18 @@ func TestUpgradeAndBack(t *testing.T) {
 		c.lead("master2")
 		c.awaitWrites()
 		roll("take them back, though one has led", m.back[0])
+
+		c.step("stop at settings that the new version refuses")
+		metalogger := c.host("metalogger")
+		metalogger.Run("echo 'misspelt = 1' >> /etc/varve/varve.toml")
+		if out, err := c.master1.Try(m.upgrade[0] + m.upgrade[1]); err == nil || !strings.Contains(out, "misspelt") {
+			t.Fatalf("%v: %s", err, out)
+		}
+		c.awaitWrites()
+		if st := c.status(); slices.ContainsFunc(st.Masters, func(v wire.MasterStatus) bool { return v.Version != release }) {
+			t.Fatalf("the upgrade has gone on: %+v", st.Masters)
+		}
+		metalogger.Run("sed -i /misspelt/d /etc/varve/varve.toml; dpkg --configure -a")
 
 		roll("upgrade them again", m.upgrade[1], "metalogger", "master2")
 		servers := []string{"metalogger", "master2", "master1", "chunk1", "chunk2"}
