@@ -94,6 +94,7 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 	}
 	if !n.regroups(ctx, &set) {
 		if out, ok := c.setEarly(ctx, n, &set); ok {
+			c.early.persist(ctx, n)
 			return out, nil
 		}
 	}

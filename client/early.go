@@ -275,12 +275,15 @@ func (e *early) note(m wire.Message) int {
 	return e.queue.Log.Add(m)
 }
 
-// noted ends the intents of note.
+// noted ends the intents of note. They have no request ID, so a replay could undo a later change.
 func (e *early) noted(list []int) {
 	e.mu.Lock()
-	defer e.mu.Unlock()
 	for _, i := range list {
 		e.queue.Log.Done(i)
+	}
+	e.mu.Unlock()
+	if len(list) > 0 {
+		e.copy().Persist()
 	}
 }
 

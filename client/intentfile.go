@@ -39,27 +39,31 @@ func intentsIn(memory *statefile.Memory, err error) (*intentFile, error) {
 		memory.Detach()
 		return nil, err
 	}
-	log.SetHandle(string(memory.Handle))
+	log.SetHandle(string(memory.Handle), memory.Lasting)
 	return &intentFile{Intents: log, memory: memory}, nil
 }
 
-func newIntents() (*intentFile, error) { return intentsIn(statefile.NewMemory(meta.IntentsSize)) }
+func newIntents() (*intentFile, error) { return intentsIn(statefile.NewMemory(meta.IntentsSize), nil) }
 
 func attachIntents(h statefile.Handle) (*intentFile, error) {
 	return intentsIn(statefile.Attach(h, meta.IntentsSize))
 }
 
-// importIntents makes an intent log with the changes in a file of 0.6.0.
+// importIntents makes an intent log with the changes in a file: that of 0.6.0, or the copy of a memory that is gone.
 func importIntents(path string) (*intentFile, error) {
 	text, err := bounded.Call(func() ([]byte, error) { return os.ReadFile(path) })
 	if err != nil {
 		return nil, err
 	}
-	memory, err := statefile.NewMemory(meta.IntentsSize)
-	if err == nil {
-		copy(memory.Bytes, text)
+	memory := statefile.NewMemory(meta.IntentsSize)
+	copy(memory.Bytes, text)
+	log, err := intentsIn(memory, nil)
+	if err == nil && log.Behind() {
+		memory.Remove()
+		memory.Detach()
+		return nil, statefile.ErrGone
 	}
-	return intentsIn(memory, err)
+	return log, err
 }
 
 // leftIntents is the intent log of a process that has ended.
@@ -120,7 +124,10 @@ func (l *leftIntents) read() error {
 }
 
 // outdated reports whether the log may lack changes, and have some that are done.
-func (l *leftIntents) outdated() bool { return l.Rebooted() || l.memory == nil && l.Handle() != "" }
+func (l *leftIntents) outdated() bool { return l.Rebooted() || l.memory == nil && l.Behind() }
+
+// outOfReach reports whether the log is in memory of the host, which a container does not see.
+func (l *leftIntents) outOfReach() bool { return l.outdated() && !l.Rebooted() && !statefile.OnHost() }
 
 // release gives the memory up.
 func (l *leftIntents) release(finished bool) {
@@ -210,13 +217,32 @@ func (e *early) install(log *intentFile, path string, claimed *os.File, replay b
 	log.Touched, e.file, e.queue.Log = log.copy.Touch, log, log.Intents
 }
 
+// copy returns the file of the intent log, or nil.
+func (e *early) copy() *statefile.File {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.file == nil {
+		return nil
+	}
+	return e.file.copy
+}
+
 // flush brings the file of the intent log up to date, unless its disk fails.
 func (e *early) flush() {
-	e.mu.Lock()
-	log := e.file
-	e.mu.Unlock()
-	if log != nil {
-		log.copy.Flush()
+	if file := e.copy(); file != nil {
+		file.Flush()
+	}
+}
+
+// persist waits until an early change survives the death of all processes: it is in the intent log, or else the master
+// has it. n, which may be nil, has attributes that go with a Commit. No mu is held. The change is visible already, so an
+// interrupted call succeeds.
+func (e *early) persist(ctx context.Context, n *node) {
+	if e.copy().Persist() {
+		return
+	}
+	if Waits(ctx); e.c.tellAsync(ctx) == nil && n != nil {
+		_ = n.tell(ctx) // the next fsync reports a failure
 	}
 }
 

@@ -46,6 +46,9 @@ func TestOutdatedIntentFile(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	for _, memoryStays := range []bool{true, false} {
 		l := cl.lineage(t, nil)
+		if !l.early.file.memory.Lasting {
+			t.Skip("here the file is never behind")
+		}
 		dir := alone(t, l.Client, fmt.Sprint(memoryStays))
 		f := fresh(t, l.Client, dir, "f")
 		chmod := func(mode uint32) {

@@ -57,6 +57,7 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	}
 	if !noasync.Wanted(ctx) && a.publish(n) {
 		if out, ok := c.linkEarly(a, p, n, name); ok {
+			c.early.persist(ctx, nil)
 			return out, nil
 		}
 	}

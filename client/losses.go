@@ -14,8 +14,8 @@ import (
 // After the end of a mount no fsync of it can report a loss. So Close names the files in the log, and marks in
 // Config.StateDir pass them on to the next mount, also if all processes are killed.
 
-// openMarks begins the marks of this process, and takes over those of earlier mounts. Nothing is written yet. With wait
-// it returns when that is done or the disk hangs.
+// openMarks begins the marks of this process, and takes over those of earlier mounts. Nothing is written yet. With wait,
+// or if the marks need their file, it returns when that is done or the disk hangs.
 func (c *Client) openMarks(wait bool) {
 	if c.state == nil || c.cfg.StateDir == "" {
 		return
@@ -48,7 +48,7 @@ func (c *Client) openMarks(wait bool) {
 		marks.Publish(earlier, disk)
 		marks.Flush()
 	}
-	if wait || !c.spawn(publish) {
+	if wait || !marks.Lasting() || !c.spawn(publish) {
 		publish()
 	}
 }

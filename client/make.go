@@ -130,6 +130,7 @@ func (c *Client) make(ctx context.Context, p *node, m wire.Make, flags uint32) (
 	if account, ok := c.payForName(ctx, p, &m); ok {
 		a.account = account
 		if out, f, ok := c.makeEarly(a, p, &m, flags); ok {
+			c.early.persist(ctx, nil)
 			return out, f, nil
 		}
 		a.settle(c)

@@ -52,6 +52,7 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 		p.take(k, a, outcome{reply.DirRights, &reply.Parent, name, 0, 0}, err)
 	}
 	if c.removeEarly(a, p, v, req) {
+		c.early.persist(ctx, nil)
 		return nil
 	}
 	defer v.parted()

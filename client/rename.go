@@ -86,6 +86,7 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 	}
 	alike := c.countAlike(ctx, p, q)
 	if alike && !noasync.Wanted(ctx) && r.makeEarly() {
+		c.early.persist(ctx, nil)
 		return nil
 	}
 	return r.ask(ctx, alike)

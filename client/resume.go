@@ -20,6 +20,9 @@ import (
 var errForeign = errors.New("it has changes of a killed process that was a mount of another cluster or credential: " +
 	"mount that one here once more, or remove the file")
 
+var errOnHost = errors.New("a killed mount has left it in the shared memory of the host; mount once outside of a " +
+	"container to finish it")
+
 // mostIntentLogs bounds the intent logs of one mount point. It needs several when a container keeps an old mount alive.
 const mostIntentLogs = 64
 
@@ -47,7 +50,7 @@ func (c *Client) takeIntents(ctx context.Context) (own *os.File, _ error) {
 		}
 		err = c.resume(ctx, log)
 		switch log.release(err == nil); {
-		case errors.Is(err, errForeign):
+		case errors.Is(err, errForeign), errors.Is(err, errOnHost):
 			c.log.Error("an intent log is left as it is", "intent log", path, "err", err)
 			why = err
 		case err != nil:
@@ -82,6 +85,9 @@ func (c *Client) resume(ctx context.Context, log *leftIntents) error {
 	}
 	if id == 0 || id == c.ses.ID() {
 		return nil
+	}
+	if log.outOfReach() {
+		return errOnHost
 	}
 	if log.outdated() {
 		c.log.Warn("only the copy of an intent log is left: changes of the last moment before a crash may be lost", "session", id)

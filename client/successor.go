@@ -85,7 +85,7 @@ func (c *Client) succeed(ctx context.Context) error {
 }
 
 // inheritIntents takes the intent log of the dead process, and reads its changes. It waits for no file, unless that
-// process was of 0.6.0 and has crashed.
+// process has crashed and left no shared memory.
 func (c *Client) inheritIntents(s *succession) {
 	c.early = newEarly(c)
 	origin := c.state.Origin()
@@ -98,7 +98,7 @@ func (c *Client) inheritIntents(s *succession) {
 	switch {
 	case !c.kernelInDoubt.Load():
 		err = nil // it has sent everything
-	case origin.IntentsMemory == "":
+	case err != nil:
 		log, err = importIntents(origin.Intents)
 	}
 	if log != nil && c.kernelInDoubt.Load() {
@@ -150,6 +150,9 @@ func (s *succession) replay(ctx context.Context, c *Client) error {
 		log.Begin(c.ses.ID(), c.ses.Cluster())
 	}
 	c.early.mu.Unlock()
+	if len(s.changes) > 0 {
+		c.early.copy().Persist()
+	}
 	c.state.Session.Replay.Store(0)
 	for ino := range s.parties {
 		c.withNode(ino, func(n *node) { n.caps.Downgrade() })

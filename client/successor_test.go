@@ -252,6 +252,7 @@ func TestSuccessorWithoutIntentLog(t *testing.T) {
 	l.early.file.memory.Remove()
 	l.kill()
 	l.early.close(false)
+	noError(t, os.Remove(l.config.Intents))
 	f, lost := d.file, made.file
 	l.restart(&f, &lost)
 	eventually(t, "both are logged", func() bool { return l.heard.has("path=/mnt/d ") && l.heard.has("inode=%d ", made.Ino()) })

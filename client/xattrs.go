@@ -107,6 +107,7 @@ func (c *Client) changeXattr(ctx context.Context, ino inode.Ino, name string, re
 		return status.ReadOnly
 	}
 	if c.xattrEarly(ctx, n, req) {
+		c.early.persist(ctx, n)
 		return nil
 	}
 	if err := n.tell(ctx); err != nil {

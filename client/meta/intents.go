@@ -15,12 +15,11 @@ import (
 
 // Intents is the intent log: the changes that were made here and that the master has not logged yet. It
 // is a ring in shared memory: what is written there survives the death of this process at any moment, and costs no
-// system call. A file has a copy in the same format, which is a moment behind. It does not survive the death of the
-// machine for sure, nor need it: changes of the last moment may be lost then unless they were synced, as in any file
-// system.
+// system call. A file has a copy in the same format. It does not survive the death of the machine for sure, nor need
+// it: changes of the last moment may be lost then unless they were synced, as in any file system.
 //
 //	0     magic "VARVEINT"
-//	8     u32 version, u32 zero
+//	8     u32 version; u32 1 if the file may lack changes that were acknowledged, else 0
 //	16    u64 session that the changes belong to; 0: none
 //	24    u64 head: bytes of the ring that are done with
 //	32    u64 tail: bytes of the ring that were written
@@ -42,7 +41,9 @@ type Intents struct {
 	ring   []byte
 	boot   string // of this host; "": not known
 	handle string
+	behind bool
 	copied uint64 // as head and tail are counted: Changes has passed on what is before
+	marked uint64 // but for the bits of intentDone from here on
 
 	tail  uint64
 	head  uint64
@@ -101,7 +102,10 @@ func (l *Intents) Begin(session uint64, cluster string) {
 	copy(l.mem[40:intentHandle-1], cluster)
 	copy(l.mem[intentHandle:intentBoot-1], l.handle)
 	copy(l.mem[intentBoot:intentHeader-1], l.boot)
-	l.head, l.tail, l.copied, l.first, l.open = 0, 0, 0, 0, nil
+	if l.mem[12] = 0; l.behind {
+		l.mem[12] = 1
+	}
+	l.head, l.tail, l.copied, l.marked, l.first, l.open = 0, 0, 0, 0, 0, nil
 	l.word(24).Store(0)
 	l.word(32).Store(0)
 	l.word(16).Store(session)
@@ -114,20 +118,24 @@ func (l *Intents) touch() {
 	}
 }
 
-// Changes passes on the bytes that a copy lacks since the last call, or all that it needs. The header comes last.
+// Changes passes on the bytes that a copy lacks since the last call, or all that it needs. The copy is valid after each
+// put: a record is marked as done only after the header has the records that may have taken its place.
 func (l *Intents) Changes(all bool, put func(offset int, b []byte)) {
-	from := max(l.head, l.copied)
+	records := func(from, to uint64) {
+		for from = max(from, l.head); from < to && to-from <= intentRing; {
+			at := from % intentRing
+			n := min(to-from, intentRing-at)
+			put(intentHeader+int(at), l.ring[at:at+n])
+			from += n
+		}
+	}
 	if all {
-		from = l.head
+		l.copied = 0
 	}
-	for from < l.tail && l.tail-from <= intentRing {
-		at := from % intentRing
-		n := min(l.tail-from, intentRing-at)
-		put(intentHeader+int(at), l.ring[at:at+n])
-		from += n
-	}
+	records(l.copied, l.tail)
 	put(0, l.mem[:intentHeader])
-	l.copied = l.tail
+	records(l.marked, l.copied)
+	l.copied, l.marked = l.tail, l.tail
 }
 
 // room says whether there is room for more records: enough for all that ask at once.
@@ -171,7 +179,7 @@ func (l *Intents) Done(i int) {
 	l.touch()
 	if i > 0 {
 		p := &l.open[i]
-		p.done, l.copied = true, min(l.copied, p.at)
+		p.done, l.marked = true, min(l.marked, p.at)
 		length := (*atomic.Uint32)(unsafe.Pointer(&l.ring[p.at%intentRing]))
 		length.Store(length.Load() | intentDone)
 		return
@@ -191,8 +199,11 @@ func (l *Intents) Cluster() string {
 	return string(name)
 }
 
-// SetHandle gives the log the handle of its memory, for Begin.
-func (l *Intents) SetHandle(handle string) { l.handle = handle }
+// SetHandle gives the log the handle of its memory, for Begin. behind: no change waits for the copy.
+func (l *Intents) SetHandle(handle string, behind bool) { l.handle, l.behind = handle, behind }
+
+// Behind reports whether a copy may lack changes that were acknowledged. 0.6.0 clears only the handle.
+func (l *Intents) Behind() bool { return l.mem[12] != 0 && l.Handle() != "" }
 
 // Handle is what Begin has stored of SetHandle.
 func (l *Intents) Handle() string {

@@ -42,6 +42,7 @@ func (c *takeover) makeFiles(dir string) {
 type diskFault struct {
 	mkfs, size, begin, end string
 	mayPass                bool // small writes may still succeed
+	contained              bool // the mount has its own IPC namespace, and so writes through
 }
 
 const fillDisk = `for n in 1M 4k; do sync -f $1; dd if=/dev/zero of=$1/fill$n bs=$n 2>/dev/null; done; sync -f $1`
@@ -50,6 +51,9 @@ var diskFaults = map[string]diskFault{
 	"full":                    {mkfs: "mkfs.ext4", size: "16M", begin: fillDisk, end: "rm $1/fill*"},
 	"full with copy on write": {mkfs: "mkfs.btrfs", size: "128M", begin: fillDisk, mayPass: true},
 	"frozen":                  {mkfs: "mkfs.ext4", size: "16M", begin: "fsfreeze -f $1", end: "fsfreeze -u $1"},
+	"frozen in a container": {
+		mkfs: "mkfs.ext4", size: "16M", begin: "fsfreeze -f $1", end: "fsfreeze -u $1", contained: true,
+	},
 	"read-only after an error": {
 		mkfs: "mkfs.ext4 -e remount-ro", size: "16M",
 		begin: "echo test >/sys/fs/ext4/$(basename $(findmnt -no SOURCE $1))/trigger_fs_error",
@@ -63,7 +67,7 @@ var diskFaults = map[string]diskFault{
 // TestSickSystemDisk: whatever happens to the disk of mount.state, a mount goes on, can be reloaded, survives a crash
 // and can be made. It warns once, and uses the disk again when that works.
 func TestSickSystemDisk(t *testing.T) {
-	needTool(t, "mkfs.ext4", "mkfs.btrfs", "fsfreeze", "findmnt")
+	needTool(t, "mkfs.ext4", "mkfs.btrfs", "fsfreeze", "findmnt", "unshare")
 	var wg sync.WaitGroup
 	for name, fault := range diskFaults {
 		wg.Go(func() { t.Run(name, fault.test) })
@@ -85,7 +89,12 @@ func (f diskFault) test(t *testing.T) {
 		t.Skip("no loop device, or no such file system: ", err)
 	}
 	t.Cleanup(func() { c.must(sh("fsfreeze -u $1; umount -l $1")) })
+	if f.contained {
+		c.Program = filepath.Join(t.TempDir(), filepath.Base(program))
+		c.must(os.WriteFile(c.Program, []byte("#!/bin/sh\nexec unshare --ipc "+program+` "$@"`), 0o755))
+	}
 	m := mountWith(c, "--state", disk+"/state")
+	c.Program = program
 	m.makeFiles("before")
 	c.must(sh(f.begin))
 	round := 0

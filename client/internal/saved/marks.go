@@ -58,10 +58,7 @@ func NewMarks(dir, cluster, mountpoint string, state *os.File, predecessor state
 	m.point = fmt.Sprintf("%s%.8x-", m.boot, sha256.Sum256([]byte(cluster+"\x00"+mountpoint)))
 	m.name = fmt.Sprint(m.point, st.Ino)
 	if m.memory, err = statefile.Attach(predecessor, marksSize); err != nil {
-		m.memory, err = statefile.NewMemory(marksSize)
-	}
-	if err != nil {
-		return nil, err
+		m.memory = statefile.NewMemory(marksSize)
 	}
 	m.used, m.slots = slotsOf(m.memory)
 	for i := range *m.used {
@@ -224,10 +221,20 @@ func (m *Marks) set(slot *inode.Ino, ino inode.Ino) {
 	}
 }
 
+// unlock releases mu, and waits until the list outlives the mount, unless the disk fails.
+func (m *Marks) unlock() {
+	file := m.file
+	m.mu.Unlock()
+	file.Persist()
+}
+
+// Lasting reports whether a mark outlives the mount even before Publish.
+func (m *Marks) Lasting() bool { return m.memory.Lasting }
+
 // Add marks an inode, and returns the mark for Remove. It is nil if the list is full, or is closed.
 func (m *Marks) Add(ino inode.Ino) (mark *inode.Ino) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.unlock()
 	switch last := len(m.free) - 1; {
 	case m.used == nil || last < 0 && int(*m.used) == len(m.slots):
 		return nil
@@ -244,7 +251,7 @@ func (m *Marks) Add(ino inode.Ino) (mark *inode.Ino) {
 // Remove takes a mark back.
 func (m *Marks) Remove(mark *inode.Ino) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.unlock()
 	if m.used != nil {
 		m.free = append(m.free, mark)
 		m.set(mark, 0)

@@ -3,6 +3,7 @@ package statefile
 import (
 	"errors"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 )
 
 const (
-	// writePause is the least time between two writes, and so about how far the copy is behind.
+	// writePause is how long changes gather that nobody waits for.
 	writePause = 20 * time.Millisecond
 	// RetryPause is the time between two attempts to use a disk that fails.
 	RetryPause = time.Second
@@ -68,78 +69,106 @@ type File struct {
 	sound   bool // file has all but the latest changes
 	touched atomic.Bool
 	wake    chan struct{}
-	orders  chan order
+	hurry   chan struct{}
+	closing chan func()
+	closed  chan struct{}
+
+	mu     sync.Mutex
+	coming *round // the next write, if somebody waits for it
 }
 
-type order struct {
-	last bool
-	then func() // of the last one; nil: the memory stays
+// round is one write, for all who have asked before it began.
+type round struct {
 	done chan struct{}
+	ok   bool
 }
+
+var sweep sync.Once
 
 // Start begins to write the file.
 func Start(cfg Config) *File {
-	f := &File{Config: cfg, file: cfg.Claimed, wake: make(chan struct{}, 1), orders: make(chan order)}
+	f := &File{
+		Config: cfg, file: cfg.Claimed, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1),
+		closing: make(chan func(), 1), closed: make(chan struct{}),
+	}
+	f.Memory.setPath(f.Path)
+	sweep.Do(func() { go removeAbandoned(time.Now().Add(-abandonedAfter)) })
 	go f.run()
 	return f
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // Touch says that the memory has changed.
 func (f *File) Touch() {
 	if !f.touched.Load() && !f.touched.Swap(true) {
-		select {
-		case f.wake <- struct{}{}:
-		default:
-		}
+		signal(f.wake)
 	}
 }
 
-// Flush waits until the copy is current, unless the disk fails.
-func (f *File) Flush() {
-	if !f.Health.Failing() {
-		f.await(order{})
+// Flush waits until the page cache has all changes so far. It reports false if the disk fails or hangs.
+func (f *File) Flush() bool {
+	if f.Health.Failing() {
+		return false
 	}
+	f.mu.Lock()
+	if f.coming == nil {
+		f.coming = &round{done: make(chan struct{})}
+		signal(f.hurry)
+	}
+	r := f.coming
+	f.mu.Unlock()
+	select {
+	case <-r.done:
+		return r.ok
+	case <-f.closed:
+	case <-time.After(bounded.Patience):
+	}
+	return false
 }
+
+// Persist reports whether all changes so far outlive the mount. If the memory may not, it calls Flush. f may be nil.
+func (f *File) Persist() bool { return f == nil || f.Memory.Lasting || f.Flush() }
 
 // Close writes a last time, and detaches the memory. If that write succeeds, it calls a finish that is not nil, and
 // removes the memory. A disk that hangs holds up only the goroutine.
-func (f *File) Close(finish func()) { f.await(order{last: true, then: finish}) }
-
-func (f *File) await(o order) {
-	o.done = make(chan struct{})
-	_, _ = bounded.Call(func() (struct{}, error) { // Health has the error
-		f.orders <- o
-		return <-o.done, nil
-	})
+func (f *File) Close(finish func()) {
+	f.closing <- finish
+	select {
+	case <-f.closed:
+	case <-time.After(bounded.Patience):
+	}
 }
 
 func (f *File) run() {
-	for o := (order{done: make(chan struct{})}); ; o = f.next() {
-		if f.update(); o.last {
-			f.end(o.then)
-			close(o.done)
+	defer close(f.closed)
+	var due <-chan time.Time
+	for f.update(); ; {
+		if !f.sound && due == nil {
+			due = time.After(RetryPause)
+		}
+		wake := f.wake
+		if due != nil {
+			wake = nil
+		}
+		select {
+		case <-wake:
+			due = time.After(writePause)
+		case <-due:
+			due = nil
+			f.update()
+		case <-f.hurry:
+			f.update()
+		case finish := <-f.closing:
+			f.update()
+			f.end(finish)
 			return
 		}
-		close(o.done)
-	}
-}
-
-// next waits until the file is to be written.
-func (f *File) next() order {
-	pause := RetryPause
-	if f.sound {
-		select {
-		case <-f.wake:
-			pause = writePause
-		case o := <-f.orders:
-			return o
-		}
-	}
-	select {
-	case <-time.After(pause):
-		return order{done: make(chan struct{})}
-	case o := <-f.orders:
-		return o
 	}
 }
 
@@ -156,6 +185,10 @@ func (f *File) end(finish func()) {
 
 func (f *File) update() {
 	var err error
+	f.mu.Lock()
+	r := f.coming
+	f.coming = nil
+	f.mu.Unlock()
 	f.touched.Store(false)
 	f.Health.Watch(func() {
 		if f.sound {
@@ -163,12 +196,18 @@ func (f *File) update() {
 		} else if err = f.Prepare(); err == nil {
 			err = f.replace()
 		}
+		if err != nil && f.file != nil && f.Memory.named {
+			_ = f.write(f.file, true) // a full disk may take this, and so forget what is done
+		}
 		if err == nil && f.Written != nil {
 			err = f.Written(!f.sound)
 		}
 	})
 	f.sound = err == nil
-	f.Health.Set(err)
+	if f.Health.Set(err); r != nil {
+		r.ok = f.sound
+		close(r.done)
+	}
 }
 
 func (f *File) replace() error {

@@ -2,21 +2,29 @@ package statefile
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
 
 func TestMemoryOutlivesItsProcess(t *testing.T) {
 	const size = 12345
-	m, err := NewMemory(size)
-	if err != nil {
-		t.Fatal(err)
+	m, path := NewMemory(size), filepath.Join(t.TempDir(), "file")
+	if m.id < 0 {
+		t.Skip("no shared memory")
 	}
 	defer m.Remove()
 	m.Bytes[size-1] = 7
-	removeAbandoned(memoryHeader+size, time.Now().Add(time.Hour)) // it is attached
+	m.setPath(path)
+	later := time.Now().Add(time.Hour)
+	removeIfAbandoned(m.id, later) // it is attached
 	m.Detach()
-	removeAbandoned(memoryHeader+size, time.Now().Add(-time.Hour))
+	removeIfAbandoned(m.id, time.Now().Add(-time.Hour)) // its next worker may come
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	removeIfAbandoned(m.id, later) // the next mount may come, however late
 	for _, other := range []Handle{"", "x", m.Handle[:len(m.Handle)-1] + "!"} {
 		if _, err := Attach(other, size); !errors.Is(err, ErrGone) {
 			t.Errorf("the handle %q: %v", other, err)
@@ -27,7 +35,10 @@ func TestMemoryOutlivesItsProcess(t *testing.T) {
 		t.Fatal("its bytes are gone: ", err)
 	}
 	again.Detach()
-	removeAbandoned(memoryHeader+size, time.Now().Add(time.Hour))
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	removeIfAbandoned(m.id, later)
 	if _, err := Attach(m.Handle, size); !errors.Is(err, ErrGone) {
 		t.Error("an abandoned segment stays: ", err)
 	}
