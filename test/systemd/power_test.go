@@ -30,8 +30,9 @@ func TestRebootsAndPowerCuts(t *testing.T) {
 
 		whole()
 		c.step("switch all off")
-		c.master1.Run(regexp.MustCompile(`while (.*); do`).FindStringSubmatch(m.off[0])[1]) // the loop sees the mount
-		_, _ = c.master1.bash("set +e\n" + m.off[0])                                        // the shutdowns may end ssh and the shell
+		c.master1.Run(regexp.MustCompile(`while (.*?); do`).FindStringSubmatch(m.off[0])[1]) // it sees the mount
+
+		_, _ = c.master1.bash("set +e\n" + m.off[0]) // the shutdowns may end ssh and the shell
 		for _, h := range c.Hosts {
 			h.AwaitOff()
 		}

@@ -58,7 +58,8 @@ func NewSite(t *testing.T) *Site {
 	s.check(err)
 
 	s.check(os.WriteFile(s.dir+"/switch", nil, 0o600))
-	s.local("unshare", "--net="+s.dir+"/switch", "ip", "link", "add", "lan0", "up", "type", "bridge", "mcast_snooping", "0")
+	s.local("unshare", "--net="+s.dir+"/switch", "true")
+	s.ip("link", "add", "lan0", "up", "type", "bridge", "mcast_snooping", "0")
 	return s
 }
 

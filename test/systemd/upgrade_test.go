@@ -53,7 +53,8 @@ func TestUpgradeAndBack(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 		c.awaitWrites()
-		if st := c.status(); slices.ContainsFunc(st.Masters, func(v wire.MasterStatus) bool { return v.Version != release }) {
+		st := c.status()
+		if slices.ContainsFunc(st.Masters, func(v wire.MasterStatus) bool { return v.Version != release }) {
 			t.Fatalf("the upgrade has gone on: %+v", st.Masters)
 		}
 		metalogger.Run("sed -i /misspelt/d /etc/varve/varve.toml; dpkg --configure -a")
@@ -105,7 +106,8 @@ func (c *sixMachines) checkVersions(release string, upgraded []string) {
 		installed := strings.Fields(h.Run(`dpkg-query --show --showformat '${Version}\n' 'varve*'`))
 		isNew, hasMFS := slices.Contains(upgraded, h.Name), h.Name == "master2" || h == c.client
 		wrong := func(version string) bool { return (version != release) != isNew }
-		if len(running) == 0 || (len(installed) == 2) != hasMFS || slices.ContainsFunc(append(running, installed...), wrong) {
+		if len(running) == 0 || (len(installed) == 2) != hasMFS ||
+			slices.ContainsFunc(slices.Concat(running, installed), wrong) {
 			c.t.Fatalf("%s (upgraded: %v) has the packages %v, and runs %v", h.Name, isNew, installed, running)
 		}
 	}

@@ -215,7 +215,8 @@ func (v *verdict) checkHosts(st *wire.Status, settled bool) {
 	case len(serving) < 2:
 		v.wait("Hosts with a working chunkserver: %d, and it takes two.", len(serving))
 	case len(serving) == 2:
-		v.notes = append(v.notes, "Only two hosts have chunkservers. While one is down, new data is stored only on the other.")
+		v.notes = append(v.notes, "Only two hosts have chunkservers. While one is down, new data is stored "+
+			"only on the other.")
 	}
 }
 

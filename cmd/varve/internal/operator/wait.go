@@ -66,7 +66,8 @@ func awaitSafeStop(ctx context.Context, out io.Writer, timeout time.Duration,
 		case slices.Contains(refusals, status.CodeOf(err)):
 			return err
 		case ctx.Err() == nil:
-			check, v = stopCheck{}, verdict{waits: []string{"No master answers: " + strings.ReplaceAll(err.Error(), "\n", "; ")}}
+			check, v = stopCheck{}, verdict{}
+			v.wait("No master answers: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		switch {
 		case len(v.obstacles) > 0:

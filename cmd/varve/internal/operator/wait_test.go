@@ -14,7 +14,8 @@ import (
 
 // sixMachines is the status of a healthy cluster with a leader, a standby, a metalogger and two chunkservers.
 func sixMachines() *wire.Status {
-	st := &wire.Status{Safe: wire.LevelGood, Chunks: wire.ChunkStatus{Total: 9, Matrix: [][]uint64{{}, {0, 0}, {0, 0, 9}}}}
+	st := &wire.Status{Safe: wire.LevelGood}
+	st.Chunks = wire.ChunkStatus{Total: 9, Matrix: [][]uint64{{}, {0, 0}, {0, 0, 9}}}
 	for i, role := range []string{"leader", "standby", "metalogger"} {
 		st.Masters = append(st.Masters, wire.MasterStatus{
 			ID: uint64(i + 1), Name: role, Role: role, Raft: fmt.Sprintf("10.0.0.%d:9419", i+1), Pid: 100, Epoch: 4,
@@ -27,7 +28,8 @@ func sixMachines() *wire.Status {
 
 func serverOn(host string) wire.ServerStatus {
 	return wire.ServerStatus{
-		ID: host, Host: host, Addr: host + ":9422", State: "up", Pid: 100, Disks: []wire.DiskStatus{{Path: "/d", State: "ok"}},
+		ID: host, Host: host, Addr: host + ":9422", State: "up", Pid: 100,
+		Disks: []wire.DiskStatus{{Path: "/d", State: "ok"}},
 	}
 }
 
@@ -67,8 +69,10 @@ func TestStopCheck(t *testing.T) {
 		"a standby's word": {func(s *wire.Status) { s.Source = &wire.SourceStatus{} }, "wait: No leader"},
 		"ancient leader":   {func(s *wire.Status) { s.Safe = "" }, "never: The leader is too old"},
 		"single master":    {func(s *wire.Status) { s.Masters = s.Masters[:1] }, "never: The cluster has a single master"},
-		"two voters":       {func(s *wire.Status) { s.Masters = s.Masters[:2] }, "never: Without the host 10.0.0.1, 1 of 2"},
-		"shared host":      {func(s *wire.Status) { s.Masters[2].Raft = "10.0.0.2:1" }, "never: Without the host 10.0.0.2"},
+		"two voters": {
+			func(s *wire.Status) { s.Masters = s.Masters[:2] }, "never: Without the host 10.0.0.1, 1 of 2",
+		},
+		"shared host": {func(s *wire.Status) { s.Masters[2].Raft = "10.0.0.2:1" }, "never: Without the host 10.0.0.2"},
 		"two metaloggers": {
 			func(s *wire.Status) { s.Masters[1].Role = "metalogger" }, "never: Without the host 10.0.0.1, only metaloggers",
 		},
@@ -84,25 +88,31 @@ func TestStopCheck(t *testing.T) {
 		"voter just begun":  {func(s *wire.Status) { s.Masters[1].UptimeSec = 1 }, "wait: Not yet seen to run"},
 		"voter in trouble":  {problem("voter-trouble", wire.LevelWarning), "wait: It is voter-trouble"},
 
-		"still counting":      {func(s *wire.Status) { s.Safe = wire.LevelUnknown }, "wait: The leader has not yet counted"},
-		"unexplained risk":    {func(s *wire.Status) { s.Safe = wire.LevelRisk }, "wait: The leader finds data at risk"},
-		"one copy left":       {problem("under-goal", wire.LevelRisk), "wait: It is under-goal"},
-		"risk of a new kind":  {problem("novel", wire.LevelRisk), "wait: It is novel"},
-		"rolled back":         {problem("old-master", wire.LevelLost), "wait: It is old-master"},
-		"full quota":          {problem("quota", wire.LevelWarning), "go"},
-		"expired credential":  {problem("credential-expires", wire.LevelRisk), "go"},
-		"goal above hosts":    {func(s *wire.Status) { s.Chunks.UnderGoal = 9 }, "go"},
-		"goal 1":              {func(s *wire.Status) { s.Chunks.Matrix[1][1] = 2 }, "go: 2 chunks have the goal 1"},
-		"lost long ago":       {func(s *wire.Status) { s.Chunks.Missing = 1 }, "go: 1 chunks are missing already"},
-		"server away":         {third("down", 5), "wait: 5 chunks lack copies. Away: chunkserver c:9422."},
-		"server replaced":     {third("down", 0), "go"},
-		"disk opens":          {disk(wire.DiskStatus{Path: "/e", State: wire.DiskOpening}, 0), "wait: Still opening: disk /e"},
-		"disk failed":         {disk(wire.DiskStatus{Path: "/e", State: "failed"}, 1), "wait: 1 chunks lack copies"},
-		"disk replaced":       {disk(wire.DiskStatus{State: "failed"}, 0), "go"},
-		"disk given up":       {disk(wire.DiskStatus{State: "failed", Forgotten: true}, 1), "go"},
-		"one of two away":     {func(s *wire.Status) { s.Servers[1].State = "down" }, "wait: Hosts with a working"},
-		"one without a disk":  {func(s *wire.Status) { s.Servers[1].Disks = nil }, "wait: Hosts with a working"},
-		"servers on one host": {func(s *wire.Status) { s.Servers[1].Host = "a" }, "never: All chunkservers are on one host"},
+		"still counting": {
+			func(s *wire.Status) { s.Safe = wire.LevelUnknown }, "wait: The leader has not yet counted",
+		},
+		"unexplained risk":   {func(s *wire.Status) { s.Safe = wire.LevelRisk }, "wait: The leader finds data at risk"},
+		"one copy left":      {problem("under-goal", wire.LevelRisk), "wait: It is under-goal"},
+		"risk of a new kind": {problem("novel", wire.LevelRisk), "wait: It is novel"},
+		"rolled back":        {problem("old-master", wire.LevelLost), "wait: It is old-master"},
+		"full quota":         {problem("quota", wire.LevelWarning), "go"},
+		"expired credential": {problem("credential-expires", wire.LevelRisk), "go"},
+		"goal above hosts":   {func(s *wire.Status) { s.Chunks.UnderGoal = 9 }, "go"},
+		"goal 1":             {func(s *wire.Status) { s.Chunks.Matrix[1][1] = 2 }, "go: 2 chunks have the goal 1"},
+		"lost long ago":      {func(s *wire.Status) { s.Chunks.Missing = 1 }, "go: 1 chunks are missing already"},
+		"server away":        {third("down", 5), "wait: 5 chunks lack copies. Away: chunkserver c:9422."},
+		"server replaced":    {third("down", 0), "go"},
+		"disk opens": {
+			disk(wire.DiskStatus{Path: "/e", State: wire.DiskOpening}, 0), "wait: Still opening: disk /e",
+		},
+		"disk failed":        {disk(wire.DiskStatus{Path: "/e", State: "failed"}, 1), "wait: 1 chunks lack copies"},
+		"disk replaced":      {disk(wire.DiskStatus{State: "failed"}, 0), "go"},
+		"disk given up":      {disk(wire.DiskStatus{State: "failed", Forgotten: true}, 1), "go"},
+		"one of two away":    {func(s *wire.Status) { s.Servers[1].State = "down" }, "wait: Hosts with a working"},
+		"one without a disk": {func(s *wire.Status) { s.Servers[1].Disks = nil }, "wait: Hosts with a working"},
+		"servers on one host": {
+			func(s *wire.Status) { s.Servers[1].Host = "a" }, "never: All chunkservers are on one host",
+		},
 		"new cluster": {
 			func(s *wire.Status) { s.Servers, s.Chunks = s.Servers[:1], wire.ChunkStatus{} }, "wait: Hosts with a working",
 		},
@@ -170,7 +180,8 @@ func TestAwaitSafeStop(t *testing.T) {
 				return st, c.at(time.Since(begun).Seconds(), st)
 			})
 			fmt.Fprint(&out, err)
-			if took := time.Since(begun); took != c.takes || (err != nil) != c.fails || !strings.Contains(out.String(), c.says) {
+			took := time.Since(begun)
+			if took != c.takes || (err != nil) != c.fails || !strings.Contains(out.String(), c.says) {
 				t.Errorf("%s: after %v, want %v and %q:\n%s", name, took, c.takes, c.says, &out)
 			}
 		})
