@@ -72,6 +72,9 @@ func (f *fileSystem) Admit(in, out []byte) (n int, done bool) {
 	if n, done = answerUmount(h, out); done {
 		return n, true
 	}
+	if h.Pid == 1 && f.store.Mount.Root.Load() == 0 && named(h.Pid, "systemd") { // the boot would stand still with it
+		return abi.Refuse(out, h.Unique, gofuse.Status(unix.EHOSTDOWN)), true
+	}
 	switch code := f.awaitClient(h); {
 	case code != gofuse.OK:
 		return abi.Refuse(out, h.Unique, code), true
@@ -143,9 +146,12 @@ const awayPatience = 2 * time.Second
 var bareRoot = inode.Attr{Ino: gofuse.FUSE_ROOT_ID, Kind: inode.Dir, Nlink: 2}
 
 // ofMount says whether a thread is one of mount(8), umount(8), fusermount3 or mountpoint(1).
-func ofMount(thread uint32) bool {
+func ofMount(thread uint32) bool { return named(thread, "mount") }
+
+// named says whether the name of a thread contains a word.
+func named(thread uint32, word string) bool {
 	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", thread))
-	return err == nil && bytes.Contains(name, []byte("mount"))
+	return err == nil && bytes.Contains(name, []byte(word))
 }
 
 // getRoot is getAttr for these.

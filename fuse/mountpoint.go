@@ -170,8 +170,8 @@ func Unmount(dir string, lazy, force bool) error {
 	if errors.Is(err, unix.EPERM) {
 		err = transport.HelperUnmount(dir, lazy)
 	}
-	if m, ok := mountedOn(dir); errors.Is(err, unix.EBUSY) && !force && ok && isDead(dir, m.minor) {
-		return removeDead(dir, m.minor) // its users get only errors, and keep it from being mounted again
+	if errors.Is(err, unix.EBUSY) && !force && IsDead(dir) {
+		return CleanStale(dir) // its users get only errors, and keep it from being mounted again
 	}
 	if err != nil {
 		return fmt.Errorf("unmount %s: %w", dir, err)

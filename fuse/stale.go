@@ -59,6 +59,12 @@ func CleanStale(dir string) error {
 	}
 }
 
+// IsDead reports whether the topmost mount at dir, a path without links, is one of ours that nobody serves any more.
+func IsDead(dir string) bool {
+	m, ok := mountedOn(dir)
+	return ok && m.fsType == abi.FSType && isDead(dir, m.minor)
+}
+
 // isDead tells whether nobody serves a mount of ours any more. Silence alone
 // proves nothing: the masters may be away. So does an unseen process: it may be
 // in another PID namespace, and then it answers.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -62,11 +61,14 @@ disk and no port. The exit status is 0 or 1. The roles are ` + strings.Join(role
 		}
 		load := func() (*conf.File, error) { return s.Load(c) }
 		if *pid != 0 {
-			daemon, environ, err := commandOf(*pid)
+			daemon, environ, err := settings.CommandOf(root(), *pid)
 			if err != nil {
-				return err
+				return fmt.Errorf("--pid: %w; as root, name a process that runs", err)
 			}
 			role := roleOf(daemon)
+			if roleChecks[role] == nil {
+				return fmt.Errorf("--pid: process %d is no daemon of Varve; name the role instead", *pid)
+			}
 			args, load = []string{role}, func() (*conf.File, error) { return settings.LoadAs(daemon, environ, role, "cluster") }
 		}
 		if _, err := load(); err != nil {
@@ -92,24 +94,6 @@ disk and no port. The exit status is 0 or 1. The roles are ` + strings.Join(role
 		return err
 	}
 	return c
-}
-
-// commandOf parses the command line of a running daemon, and returns its environment, too.
-func commandOf(pid int) (*cobra.Command, []string, error) {
-	words := func(file string) ([]string, error) {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-		return strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00"), err
-	}
-	args, argsErr := words("cmdline")
-	environ, err := words("environ")
-	if err = cmp.Or(argsErr, err); err != nil {
-		return nil, nil, fmt.Errorf("--pid: %w; as root, name a process that runs", err)
-	}
-	c, rest, err := root().Find(args[1:])
-	if err != nil || roleChecks[roleOf(c)] == nil {
-		return nil, nil, fmt.Errorf("--pid: process %d is no daemon of Varve; name the role instead", pid)
-	}
-	return c, environ, c.ParseFlags(rest)
 }
 
 // roleOf is the first word of a command: "mirror" for 'varve mirror run'.

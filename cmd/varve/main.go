@@ -31,7 +31,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
 	"github.com/varvefs/varve/cmd/varve/internal/mount"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
-	"github.com/varvefs/varve/cmd/varve/internal/mount/systemd"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/watcher"
 	"github.com/varvefs/varve/cmd/varve/internal/offline"
 	"github.com/varvefs/varve/cmd/varve/internal/operator"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
@@ -52,8 +52,8 @@ func main() {
 		}
 		exit(0, "")
 	}
-	if systemd.IsWatcher() {
-		systemd.RunWatcher()
+	if watcher.IsProcess() {
+		watcher.Run()
 		return
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)

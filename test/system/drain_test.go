@@ -82,6 +82,9 @@ func TestDiskRemove(t *testing.T) {
 	if out, err := c.try("disk", "remove", "/absent"); err == nil || !strings.Contains(out, "this host") {
 		t.Errorf("a disk that is not there: %v\n%s", err, out)
 	}
+	if out, err := c.try("disk", "remove", c.Dir+"/chunkd1"); err == nil || !strings.Contains(out, "a flag") {
+		t.Errorf("a disk that a flag names: %v\n%s", err, out)
+	}
 	c.says("is removed", "disk", "remove", a+"/")
 	c.sh("if grep -F " + a + " " + s.config + "; then false; fi")
 	c.varve("disk", "drain", "--wait", b)

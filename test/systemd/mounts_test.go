@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 const installNew = `apt-get install -y /share/new/varve_*.deb /share/new/varve-mfs_*.deb >/dev/null 2>&1
@@ -128,10 +129,25 @@ if sync /mnt/varve/closed; then false; fi`)
 	server.Run(`timeout 30 sh -c 'until varve events | grep "files-lost-writes.*/closed"; do sleep .2; done'`)
 }
 
+// TestIdleShutdownWithoutServers: a mount that has nothing to write does not wait for the cluster.
+func TestIdleShutdownWithoutServers(t *testing.T) {
+	server, client := serverAndClient(t)
+	client.Run("systemctl start varve-mount@mnt-varve\n" + byFstab(manualsLine(t, "/mnt/film")) + `
+for dir in /mnt/varve /mnt/film; do echo text > $dir/f; sync $dir; done; sleep 3` + awaitWatcher)
+	server.Cut()
+	client.Run("sleep 12") // the mounts' capabilities expire
+	begin := time.Now()
+	if client.PowerOff(); time.Since(begin) > time.Minute {
+		t.Errorf("the shutdown has taken %v", time.Since(begin))
+	}
+}
+
 // TestClientBootsFirst: the services of a client wait for a cluster that comes later than a mount would give up.
 func TestClientBootsFirst(t *testing.T) {
 	server, client := serverAndClient(t)
 	client.Run(`echo '` + manualsLine(t, "/mnt/film") + `' > /etc/fstab
+echo '/mnt/film/sub /srv none bind,_netdev,nofail 0 0' >> /etc/fstab # systemd itself looks at that path
+mkdir -p /mnt/tmp; varve mount /mnt/tmp; mkdir /mnt/tmp/sub; umount /mnt/tmp
 cat > /etc/systemd/system/app.service <<END
 [Unit]
 After=remote-fs.target
@@ -144,10 +160,11 @@ END
 systemctl enable app varve-mount@mnt-varve`)
 	client.PowerOff()
 	server.PowerOff()
-	client.Boot()
-	client.Run("sleep 35")
+	client.PowerOn()
+	client.Run("sleep 35; timeout 10 systemctl is-active remote-fs.target; [ ! -e /run/nologin ]")
 	server.Boot()
-	client.Run(`timeout 60 sh -c 'until [ "$(grep -c ready /run/read)" = 2 ]; do sleep .2; done'; systemctl is-active app`)
+	client.Run(`timeout 60 sh -c 'until [ "$(grep -c ready /run/read)" = 2 ]; do sleep .2; done'; systemctl is-active app
+timeout 60 sh -c 'until mountpoint /srv; do sleep .2; done'`)
 }
 
 // TestKilledParent: the mount comes back under its unit, although programs still have the dead one open, and so does a
@@ -165,4 +182,9 @@ systemctl stop needs`+awaitWatcher+`
 umount %[1]s; while pgrep -x mount-watcher; do sleep .1; done; sleep 2
 if mountpoint %[1]s; then false; fi`, dir, unit))
 	}
+	// The end of a mount that was replaced leaves the new one alone.
+	client.Run(`systemctl start /mnt/film` + awaitWatcher + `
+old=$(ps -o ppid= -C mount-watcher); exec 3< /mnt/film/ready; umount -l /mnt/film
+while systemctl is-active /mnt/film; do sleep .1; done
+systemctl start /mnt/film; exec 4< /mnt/film/ready; kill -KILL $old; sleep 5; grep ready <&4`)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/internal/logqueue"
 )
@@ -37,11 +38,20 @@ func Refuse(err error) error {
 // ErrChildRefused is the Refusal of a supervisor whose child has given the reason, in the log and to the service manager.
 var ErrChildRefused = Refusal{errors.New("the master cannot go on, and has logged why")}
 
+// bootPatience is how long the start of a server may hold up the boot. A mount on its host is ordered after it, and
+// logins after that.
+const bootPatience = time.Minute
+
 // Serving is Reporting for a server. The service manager learns why it failed, too, and not even that message waits for
 // the log. Data of a newer release is a Refusal.
 func Serving(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return Reporting(func(c *cobra.Command, args []string) error {
 		Logger("")
+		defer time.AfterFunc(bootPatience, func() {
+			if os.Getenv("NOTIFY_SOCKET") != "" && systemd.Booting() {
+				_ = notifySystemd("READY=1") // the status line says what it still does
+			}
+		}).Stop()
 		err := run(c, args)
 		if errors.Is(err, codec.ErrNewer) {
 			err = Refusal{err}

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/varvefs/varve/cmd/varve/internal/mount/systemd"
+	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 	"github.com/varvefs/varve/fuse"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
-	"github.com/varvefs/varve/cmd/varve/internal/mount/systemd"
+	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 )
 
 const (
@@ -47,7 +47,9 @@ func (m *mounting) stop(server mounted, signals <-chan os.Signal) {
 	if delay := m.Options.StopDelay; delay > 0 {
 		m.log.Info("the mount is asked to end, and serves on for its stop_delay", "dir", m.Dir, "delay", delay)
 		time.Sleep(delay)
-		signals = nil // at a shutdown both systemd and the process that has started the mount send a signal
+		for len(signals) > 0 { // at a shutdown both systemd and the process that has started the mount send a signal
+			<-signals
+		}
 	}
 	go func() {
 		<-signals
@@ -153,7 +155,7 @@ func (m *mounting) awaitGivingUp(ctx context.Context) {
 		if askedTwice == nil {
 			askedTwice = m.askedTwice
 			m.log.Warn("the mount has ended, and waits for servers to take its last writes; see 'varve status', "+
-				"or give the writes up by a second SIGTERM", "dir", m.Dir, "pid", os.Getpid())
+				"or send it SIGTERM twice to give the writes up", "dir", m.Dir, "pid", os.Getpid())
 		}
 		if os.Getenv("NOTIFY_SOCKET") != "" && !systemd.Stopping() {
 			m.askForTime()

@@ -18,7 +18,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
-	"github.com/varvefs/varve/cmd/varve/internal/mount/systemd"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/watcher"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
@@ -142,11 +142,11 @@ func (j *job) run(ctx context.Context, version string) error {
 	daemon.SetOOMScore(min(j.OOMScore, -999)) // an idle worker is no larger, and can be replaced
 	point, _ := filepath.EvalSymlinks(j.Dir)  // else the mount fails, too
 	shutdown := make(chan struct{})
-	watch := systemd.NewWatch(log, func() { close(shutdown) })
+	watch := watcher.New(log, func() { close(shutdown) })
 	defer watch.End()
 	return parent.Run(ctx, parent.Config{
 		Settings: string(text), Options: string(options), Log: log, Abort: fuse.AbortConnection,
-		Shutdown: shutdown,
+		Shutdown: shutdown, Synced: watch.Synced,
 		Mounted: func(monitor string) {
 			watch.Start(point)
 			announce(monitor, log)

@@ -204,7 +204,9 @@ func (w *worker) obey(ctx context.Context) {
 	go func() {
 		<-w.parent.Shutdown
 		w.log.Info("the host shuts down: from now on each close and each change of a name waits for the disks", "dir", w.Dir)
-		w.stopDeferring()
+		if w.stopDeferring(); w.syncAll() {
+			w.parent.Synced()
+		}
 	}()
 	go func() {
 		for range w.parent.Orders {
@@ -213,6 +215,16 @@ func (w *worker) obey(ctx context.Context) {
 			cancel()
 		}
 	}()
+}
+
+// syncAll returns when all that was written is durable, or is lost for another cause; false: the mount has ended.
+func (w *worker) syncAll() bool {
+	cl := w.client.Load()
+	if cl == nil { // so it has accepted no write
+		return true
+	}
+	err := cl.SyncAll(context.Background(), &client.SyncCursor{})
+	return err == nil || errors.Is(err, client.ErrWritesLost) || cl.LockedOut() != nil
 }
 
 // finish returns when it is unmounted and all is written.

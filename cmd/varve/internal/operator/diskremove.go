@@ -36,12 +36,16 @@ func diskRemoveCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		_, id, err := a.localDisk(dir)
+		var file string
+		pid, id, err := a.localDisk(dir)
+		if err == nil {
+			file, err = settings.DirsSource(c.Root(), pid)
+		}
 		if err == nil {
 			err = a.drainForRemoval(id)
 		}
 		if err == nil {
-			err = a.takeOut(dir)
+			err = a.takeOut(file, dir)
 		}
 		if err == nil {
 			_, err = forgetDisk(c.Context(), a.cl, id, false)
@@ -97,14 +101,10 @@ func (a *asker) drainForRemoval(id string) error {
 }
 
 // takeOut has the chunkserver close a disk for good.
-func (a *asker) takeOut(dir string) error {
+func (a *asker) takeOut(file, dir string) error {
 	pid, _, err := a.localDisk(dir) // it may have been restarted during the drain
 	if err != nil {
 		return err
-	}
-	file, err := settings.FileOf(pid)
-	if err != nil {
-		return fmt.Errorf("the chunkserver's settings are not known: %w; run this as root where its process runs", err)
 	}
 	changed, err := settings.DropDir(file, dir)
 	for _, name := range changed {

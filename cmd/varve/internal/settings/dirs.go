@@ -1,27 +1,35 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 
+	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/conf"
 )
 
-// FileOf names the file of settings of a running daemon.
-func FileOf(pid int) (string, error) {
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	name := conf.SystemFile
-	for _, flag := range regexp.MustCompile(`\x00--config[=\x00]([^\x00]+)`).FindAllSubmatch(line, -1) {
-		name = string(flag[1])
+// DirsSource names the file of settings from which a running chunkserver takes its disks.
+func DirsSource(root *cobra.Command, pid int) (string, error) {
+	c, environ, err := CommandOf(root, pid)
+	if err != nil || c.Name() != "chunkd" {
+		return "", errors.Join(fmt.Errorf("process %d is not known as the chunkserver; run this as root where it runs", pid), err)
 	}
-	if err != nil || filepath.IsAbs(name) {
-		return name, err
+	inEnviron := slices.ContainsFunc(environ, func(e string) bool { return strings.HasPrefix(e, "VARVE_CHUNKD_DIRS") })
+	if inEnviron || c.Flags().Changed("dirs") || c.Flags().Changed("dirs-file") {
+		return "", errors.New("a flag or a variable names the chunkserver's disks, so no file can be edited; " +
+			"use 'varve disk drain --wait', and do what it says")
+	}
+	name := cmp.Or(c.Flags().Lookup("config").Value.String(), conf.SystemFile)
+	if filepath.IsAbs(name) {
+		return name, nil
 	}
 	cwd, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
 	return filepath.Join(cwd, name), err

@@ -3,8 +3,10 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -37,6 +39,24 @@ func Add(c *cobra.Command, parts ...string) *Flags {
 
 // Load gives the configuration: defaults, file, environment, flags.
 func (s *Flags) Load(c *cobra.Command) (*conf.File, error) { return s.load(c, os.Environ()) }
+
+// CommandOf parses the command line of another process as one of root's commands, and returns its environment, too.
+func CommandOf(root *cobra.Command, pid int) (*cobra.Command, []string, error) {
+	words := func(file string) ([]string, error) {
+		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+		return strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00"), err
+	}
+	args, argsErr := words("cmdline")
+	environ, err := words("environ")
+	if err = cmp.Or(argsErr, err); err != nil {
+		return nil, nil, err
+	}
+	c, rest, err := root.Find(args[1:])
+	if err != nil || c.ParseFlags(rest) != nil {
+		return root, environ, nil // it is another program
+	}
+	return c, environ, nil
+}
 
 // LoadAs is Load for another process, from its parsed command line and its environment. parts are the sections whose
 // settings that command has as flags.

@@ -40,8 +40,9 @@ type Config struct {
 	Options  string   // for tools
 	Log      *slog.Logger
 	Mounted  func(monitor string)
-	// Shutdown is closed when the host begins to shut down.
+	// Shutdown is closed when the host begins to shut down. Synced is called when all earlier writes are durable.
 	Shutdown <-chan struct{}
+	Synced   func()
 	// Abort breaks a connection to the kernel, for which a dead worker may be waiting.
 	Abort func(connection uint32) error
 	// GaveUp sees the descriptors that were kept for the next worker, when there will be none.
@@ -107,7 +108,9 @@ func (p *parent) supervise(mounted *Message) error {
 			p.Shutdown, p.shutdown = nil, true
 			p.tellShutdown()
 		case m, alive := <-p.worker.messages:
-			err = outcome(p.worker, m, alive)
+			if !p.tookSynced(m) {
+				err = outcome(p.worker, m, alive)
+			}
 		case r := <-requests:
 			err, p.crashes = p.reload(r), 0 // no series of bad successors ends the mount
 		}
@@ -146,6 +149,13 @@ func (p *parent) tellShutdown() {
 	}
 }
 
+func (p *parent) tookSynced(m Message) bool {
+	if m.Verb == synced {
+		p.Synced()
+	}
+	return m.Verb == synced
+}
+
 // outcome is the error in what has come from a worker.
 func outcome(c *child, m Message, alive bool) error {
 	switch {
@@ -173,7 +183,9 @@ func (p *parent) order(c *child, verb Verb) (Message, error) {
 		case sig := <-p.signals:
 			p.forward(sig)
 		case m, alive := <-c.messages:
-			return m, outcome(c, m, alive)
+			if !p.tookSynced(m) {
+				return m, outcome(c, m, alive)
+			}
 		case <-late:
 			return Message{}, fmt.Errorf("no answer to %s in %v: %w", verb, patience, c.kill())
 		}

@@ -37,6 +37,7 @@ const (
 	hangup Verb = "hangup" // SIGHUP; no answer
 	answer Verb = "answer" // to an order, or to reload
 	ended  Verb = "ended"  // of the worker: the mount is over
+	synced Verb = "synced" // of the worker, after Message.Shutdown: all that was written before is durable
 	reload Verb = "reload" // of a tool, with the descriptor of a program
 	show   Verb = "show"   // of a tool; the answer has Config.Options as its settings. A parent of 0.4.0 hangs up
 )

@@ -73,7 +73,7 @@ func mergeStops(own, forwarded <-chan os.Signal, stops chan<- os.Signal) {
 		case <-forwarded:
 			b++
 		}
-		if max(a, b) > before && before < cap(stops) {
+		if max(a, b) > before && len(stops) < cap(stops) {
 			stops <- syscall.SIGTERM
 		}
 	}
@@ -84,6 +84,9 @@ func (w *Worker) Answer(m Message, err error) {
 	m.Verb = answer
 	_ = send(w.conn, m.failing(err)) // without a parent this process ends
 }
+
+// Synced answers Shutdown.
+func (w *Worker) Synced() { _ = send(w.conn, Message{Verb: synced}) }
 
 // End tells the parent that the mount is over. It then kills this process.
 func (w *Worker) End(err error) { _ = send(w.conn, Message{Verb: ended}.failing(err)) }

@@ -1,14 +1,5 @@
-// Package systemd fits a mount into the boot and the shutdown of a host with systemd, however the mount was made.
-//
-// The mount's parent starts a second child, the watcher, in a scope unit of its own. That scope is ordered after the
-// network, the servers on the host, the mount point's unit and the unit that has the mount's processes. Nothing is
-// ordered after it. So at a shutdown it is stopped first, and all those stay until the watcher exits:
-//
-//  1. The watcher reports the shutdown to the parent, and the mount stops deferring writes.
-//  2. It waits for all other units that can stop meanwhile, since their programs may still write.
-//  3. It waits until the mount has written everything.
-//
-// The watcher also restarts the mount unit of a parent that was killed. The package owns no state.
+// Package systemd asks systemd about the host and about this process, by its tools. The daemons call it. It owns no
+// state.
 package systemd
 
 import (
@@ -20,8 +11,10 @@ import (
 	"time"
 )
 
-// askPatience bounds a call of systemctl.
-const askPatience = 10 * time.Second
+const (
+	askPatience = 10 * time.Second       // for a call of a tool
+	askPause    = 200 * time.Millisecond // before the next attempt
+)
 
 // Manages reports whether systemd is the init system of this process. In a container it may only be that of the host.
 func Manages() bool {
@@ -39,24 +32,25 @@ func Stopping() bool { return hostState() == "stopping" }
 // hostState asks again if it gets no answer: while systemd signals the processes of a unit, it also hits new ones.
 func hostState() string {
 	for try := 0; try < 5 && Manages(); try++ {
-		if state, _ := run("systemctl", "is-system-running"); state != "" { // it fails for every state but "running"
+		if state, _ := Run("systemctl", "is-system-running"); state != "" { // it fails for every state but "running"
 			return state
 		}
-		time.Sleep(jobsEvery)
+		time.Sleep(askPause)
 	}
 	return ""
 }
 
-// run returns the output of one of systemd's tools.
-func run(tool string, args ...string) (string, error) {
+// Run returns the output of one of systemd's tools.
+func Run(tool string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), askPatience)
 	defer cancel()
-	out, err := command(ctx, tool, args...).Output()
+	out, err := Command(ctx, tool, args...).Output()
 	return strings.TrimSpace(string(out)), err
 }
 
-// command has an environment of its own: mount(8) passes no PATH on, and the user's may lead to the mount.
-func command(ctx context.Context, tool string, args ...string) *exec.Cmd {
+// Command is one of systemd's tools. It has an environment of its own: mount(8) passes no PATH on, and the user's may
+// lead to a mount.
+func Command(ctx context.Context, tool string, args ...string) *exec.Cmd {
 	path, err := exec.LookPath("/usr/bin/" + tool)
 	if err != nil {
 		path = "/bin/" + tool
@@ -66,8 +60,8 @@ func command(ctx context.Context, tool string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// ownUnit names the unit that has this process; "": none is known.
-func ownUnit() string {
+// OwnUnit names the unit that has this process; "": none is known.
+func OwnUnit() string {
 	own, _ := os.ReadFile("/proc/self/cgroup")
 	first, _ := os.ReadFile("/proc/1/cgroup")
 	return unitOf(string(own), string(first))

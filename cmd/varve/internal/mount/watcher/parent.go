@@ -1,4 +1,4 @@
-package systemd
+package watcher
 
 import (
 	"bufio"
@@ -12,15 +12,18 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 )
 
 // scopePrefix begins the names of the watchers' units.
 const scopePrefix = "varve-shutdown-"
 
-// The watcher's standard output has the line saysShutdown, or errors. Its standard input ends with the parent, and has
-// saysEnded before that if the mount has ended in order.
+// The watcher's standard output has the line saysShutdown, or errors. Its standard input has the line saysSynced after
+// that, and ends with the parent: after saysEnded, if the mount has ended in order.
 const (
 	saysShutdown = "shutdown"
+	saysSynced   = "synced"
 	saysEnded    = "ended"
 )
 
@@ -34,31 +37,34 @@ type Watch struct {
 	ended bool
 }
 
-// NewWatch makes a Watch that calls shutdown once, when the host begins to shut down.
-func NewWatch(log *slog.Logger, shutdown func()) *Watch {
+// New makes a Watch that calls shutdown once, when the host begins to shut down.
+func New(log *slog.Logger, shutdown func()) *Watch {
 	return &Watch{log: log, shutdown: sync.OnceFunc(shutdown), input: io.Discard}
 }
 
 // Start keeps a watcher running for the mount on dir, a path without links. Only root can make a scope that the network
 // waits for; the programs of other users are stopped before the network anyway.
 func (w *Watch) Start(dir string) {
-	if os.Geteuid() == 0 && Manages() {
+	if os.Geteuid() == 0 && systemd.Manages() {
 		go w.keepRunning(dir)
 	}
 }
 
+// Synced says that all writes from before the shutdown are durable.
+func (w *Watch) Synced() { w.say(saysSynced, false) }
+
 // End says that the mount has ended, and is not to be started again. It does nothing after Crashed.
-func (w *Watch) End() { w.end(saysEnded) }
+func (w *Watch) End() { w.say(saysEnded, true) }
 
 // Crashed says that the mount has ended by a fault.
-func (w *Watch) Crashed() { w.end("") }
+func (w *Watch) Crashed() { w.say("", true) }
 
-func (w *Watch) end(word string) {
+func (w *Watch) say(line string, last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.ended {
-		w.ended = true
-		_, _ = io.WriteString(w.input, word) // the watcher may be gone
+		w.ended = last
+		_, _ = fmt.Fprintln(w.input, line) // the watcher may be gone
 	}
 }
 
@@ -66,7 +72,7 @@ func (w *Watch) keepRunning(dir string) {
 	for pause := time.Second; ; pause = min(2*pause, time.Hour) {
 		begin := time.Now()
 		output, err := w.runOnce(dir)
-		if Stopping() { // then no scope can be made
+		if systemd.Stopping() { // then no scope can be made
 			w.shutdown()
 			return
 		}
@@ -87,9 +93,9 @@ func (w *Watch) keepRunning(dir string) {
 
 // runOnce returns at the end of a watcher.
 func (w *Watch) runOnce(dir string) (output string, _ error) {
-	unit := ownUnit()
-	point, _ := run("systemd-escape", "--path", "--suffix=mount", dir) // a path that is too long has no unit
-	cmd := command(context.Background(), "systemd-run", scopeArgs(os.Getpid(), dir, unit, point)...)
+	unit := systemd.OwnUnit()
+	point, _ := systemd.Run("systemd-escape", "--path", "--suffix=mount", dir) // a path that is too long has no unit
+	cmd := systemd.Command(context.Background(), "systemd-run", scopeArgs(os.Getpid(), dir, unit, point)...)
 	cmd.Env = append(cmd.Env, dirEnv+"="+dir, unitEnv+"="+unit)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C is for the mount
 	lines, err := cmd.StdoutPipe()
