@@ -80,6 +80,15 @@ func wantSaved(t *testing.T, server *Host, name string) {
 	}
 }
 
+// powerOffSoon fails if the shutdown has waited for one of systemd's limits, the shortest of which is 90 s.
+func powerOffSoon(t *testing.T, h *Host) {
+	t.Helper()
+	begin := time.Now()
+	if h.PowerOff(); time.Since(begin) > time.Minute {
+		t.Errorf("the shutdown has taken %v", time.Since(begin))
+	}
+}
+
 // TestShutdownOfMounts: what services write while they stop outlasts the shutdown, however the mount was made.
 func TestShutdownOfMounts(t *testing.T) {
 	server, client := serverAndClient(t)
@@ -101,7 +110,8 @@ func TestShutdownOfMounts(t *testing.T) {
 		server.Run("if varve status | grep '^/mnt/.* client '; then false; fi") // the last mount has ended its session
 		client.Run(way.mount + awaitWatcher)
 		savers(client, way.dir, way.name)
-		client.Reboot()
+		powerOffSoon(t, client)
+		client.Boot()
 		wantSaved(t, server, way.name)
 	}
 
@@ -136,10 +146,7 @@ func TestIdleShutdownWithoutServers(t *testing.T) {
 for dir in /mnt/varve /mnt/film; do echo text > $dir/f; sync $dir; done; sleep 3` + awaitWatcher)
 	server.Cut()
 	client.Run("sleep 12") // the mounts' capabilities expire
-	begin := time.Now()
-	if client.PowerOff(); time.Since(begin) > time.Minute {
-		t.Errorf("the shutdown has taken %v", time.Since(begin))
-	}
+	powerOffSoon(t, client)
 }
 
 // TestClientBootsFirst: the services of a client wait for a cluster that comes later than a mount would give up.

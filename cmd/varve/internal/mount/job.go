@@ -141,8 +141,8 @@ func (j *job) run(ctx context.Context, version string) error {
 	}
 	daemon.SetOOMScore(min(j.OOMScore, -999)) // an idle worker is no larger, and can be replaced
 	point, _ := filepath.EvalSymlinks(j.Dir)  // else the mount fails, too
-	shutdown := make(chan struct{})
-	watch := watcher.New(log, func() { close(shutdown) })
+	shutdown := make(chan parent.Stage, 3)
+	watch := watcher.New(log, shutdown)
 	defer watch.End()
 	return parent.Run(ctx, parent.Config{
 		Settings: string(text), Options: string(options), Log: log, Abort: fuse.AbortConnection,

@@ -202,10 +202,11 @@ func (w *worker) obey(ctx context.Context) {
 		w.stop(w.server, w.parent.Stops)
 	}()
 	go func() {
-		<-w.parent.Shutdown
-		w.log.Info("the host shuts down: from now on each close and each change of a name waits for the disks", "dir", w.Dir)
-		if w.stopDeferring(); w.syncAll() {
-			w.parent.Synced()
+		for stage := range w.parent.Shutdown {
+			w.log.Info("the host shuts down: each close and each change of a name waits for the disks", "dir", w.Dir, "stage", stage)
+			if w.stopDeferring(); stage == parent.Quiet && w.syncAll() {
+				w.parent.Synced()
+			}
 		}
 	}()
 	go func() {
@@ -224,6 +225,7 @@ func (w *worker) syncAll() bool {
 		return true
 	}
 	err := cl.SyncAll(context.Background(), &client.SyncCursor{})
+	cl.Deliver(context.Background()) // the master learns the sizes while there is a network
 	return err == nil || errors.Is(err, client.ErrWritesLost) || cl.LockedOut() != nil
 }
 

@@ -40,8 +40,8 @@ type Config struct {
 	Options  string   // for tools
 	Log      *slog.Logger
 	Mounted  func(monitor string)
-	// Shutdown is closed when the host begins to shut down. Synced is called when all earlier writes are durable.
-	Shutdown <-chan struct{}
+	// Shutdown has the stages of the host's shutdown. Synced is called after Quiet, when all writes are durable.
+	Shutdown <-chan Stage
 	Synced   func()
 	// Abort breaks a connection to the kernel, for which a dead worker may be waiting.
 	Abort func(connection uint32) error
@@ -58,7 +58,7 @@ type parent struct {
 	kept     []int
 	signals  chan os.Signal
 	stopping bool
-	shutdown bool // Config.Shutdown is closed
+	stage    Stage // the last of Config.Shutdown
 	crashes  int
 	serving  time.Time // since when, after the last crash
 }
@@ -104,8 +104,7 @@ func (p *parent) supervise(mounted *Message) error {
 		select {
 		case sig := <-p.signals:
 			p.forward(sig)
-		case <-p.Shutdown:
-			p.Shutdown, p.shutdown = nil, true
+		case p.stage = <-p.Shutdown:
 			p.tellShutdown()
 		case m, alive := <-p.worker.messages:
 			if !p.tookSynced(m) {
@@ -144,8 +143,8 @@ func (p *parent) forward(sig os.Signal) {
 }
 
 func (p *parent) tellShutdown() {
-	if p.shutdown {
-		_ = send(p.worker.conn, Message{Verb: hangup, Shutdown: true}) // its death is noticed elsewhere
+	if p.stage != "" {
+		_ = send(p.worker.conn, Message{Verb: hangup, Shutdown: p.stage}) // its death is noticed elsewhere
 	}
 }
 

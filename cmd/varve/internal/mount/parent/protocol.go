@@ -37,9 +37,18 @@ const (
 	hangup Verb = "hangup" // SIGHUP; no answer
 	answer Verb = "answer" // to an order, or to reload
 	ended  Verb = "ended"  // of the worker: the mount is over
-	synced Verb = "synced" // of the worker, after Message.Shutdown: all that was written before is durable
+	synced Verb = "synced" // of the worker, after Quiet: all that was written is durable
 	reload Verb = "reload" // of a tool, with the descriptor of a program
 	show   Verb = "show"   // of a tool; the answer has Config.Options as its settings. A parent of 0.4.0 hangs up
+)
+
+// Stage says how far the shutdown of the host is.
+type Stage string
+
+// The stages.
+const (
+	Begun Stage = "begun"
+	Quiet Stage = "quiet" // the other units have stopped
 )
 
 // Message is one packet, in JSON.
@@ -50,8 +59,8 @@ type Message struct {
 	Settings   string `json:"settings,omitempty"`   // of an order: Config.Settings
 	Connection uint32 `json:"connection,omitempty"` // of the answer to Mount: the kernel's number for it
 	Monitor    string `json:"monitor,omitempty"`    // likewise: the address of its metrics
-	// Shutdown makes a hangup say that the host shuts down. A worker of 0.6.0 would take a new verb for Suspend.
-	Shutdown bool `json:"shutdown,omitempty"`
+	// Shutdown makes a hangup say how far the host's shutdown is. A worker of 0.6.0 would take a new verb for Suspend.
+	Shutdown Stage `json:"shutdown,omitempty"`
 
 	// As an os.File, /dev/fuse would wake the poller of the parent for each request.
 	Files []int `json:"-"`

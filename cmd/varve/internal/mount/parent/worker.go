@@ -23,8 +23,8 @@ type Worker struct {
 	Orders <-chan Message
 	// Stops has a value for each time that the mount is asked to end. A signal to both processes counts once.
 	Stops <-chan os.Signal
-	// Shutdown is closed when the host begins to shut down.
-	Shutdown <-chan struct{}
+	// Shutdown has the stages of the host's shutdown.
+	Shutdown <-chan Stage
 
 	conn *net.UnixConn
 }
@@ -40,7 +40,7 @@ func NewWorker() (*Worker, error) {
 		_ = os.WriteFile("/proc/self/comm", []byte(strings.TrimSpace(string(name))), 0)
 	}
 	orders, stops := make(chan Message, 1), make(chan os.Signal, 2)
-	shutdown := make(chan struct{})
+	shutdown := make(chan Stage, 3)
 	own, forwarded := make(chan os.Signal, 2), make(chan os.Signal)
 	signal.Notify(own, syscall.SIGINT, syscall.SIGTERM)
 	go mergeStops(own, forwarded, stops)
@@ -51,8 +51,8 @@ func NewWorker() (*Worker, error) {
 				os.Exit(1) // the parent was killed
 			case m.Verb == stop:
 				forwarded <- syscall.SIGTERM
-			case m.Shutdown: // it comes once
-				close(shutdown)
+			case m.Shutdown != "":
+				shutdown <- m.Shutdown
 			case m.Verb == hangup:
 				_ = syscall.Kill(os.Getpid(), syscall.SIGHUP)
 			default:
@@ -85,7 +85,7 @@ func (w *Worker) Answer(m Message, err error) {
 	_ = send(w.conn, m.failing(err)) // without a parent this process ends
 }
 
-// Synced answers Shutdown.
+// Synced answers Quiet.
 func (w *Worker) Synced() { _ = send(w.conn, Message{Verb: synced}) }
 
 // End tells the parent that the mount is over. It then kills this process.

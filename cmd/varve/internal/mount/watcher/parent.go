@@ -13,33 +13,33 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 )
 
 // scopePrefix begins the names of the watchers' units.
 const scopePrefix = "varve-shutdown-"
 
-// The watcher's standard output has the line saysShutdown, or errors. Its standard input has the line saysSynced after
-// that, and ends with the parent: after saysEnded, if the mount has ended in order.
+// The watcher's standard output has a line for each parent.Stage, or errors. Its standard input has the line saysSynced
+// after the last, and ends with the parent: after saysEnded, if the mount has ended in order.
 const (
-	saysShutdown = "shutdown"
-	saysSynced   = "synced"
-	saysEnded    = "ended"
+	saysSynced = "synced"
+	saysEnded  = "ended"
 )
 
 // Watch is the parent's side of the watcher of one mount.
 type Watch struct {
 	log      *slog.Logger
-	shutdown func()
+	shutdown chan<- parent.Stage
 
 	mu    sync.Mutex
 	input io.Writer // of the latest watcher
 	ended bool
 }
 
-// New makes a Watch that calls shutdown once, when the host begins to shut down.
-func New(log *slog.Logger, shutdown func()) *Watch {
-	return &Watch{log: log, shutdown: sync.OnceFunc(shutdown), input: io.Discard}
+// New makes a Watch that sends the stages of the host's shutdown, three at most.
+func New(log *slog.Logger, shutdown chan<- parent.Stage) *Watch {
+	return &Watch{log: log, shutdown: shutdown, input: io.Discard}
 }
 
 // Start keeps a watcher running for the mount on dir, a path without links. Only root can make a scope that the network
@@ -50,7 +50,7 @@ func (w *Watch) Start(dir string) {
 	}
 }
 
-// Synced says that all writes from before the shutdown are durable.
+// Synced says that all writes are durable.
 func (w *Watch) Synced() { w.say(saysSynced, false) }
 
 // End says that the mount has ended, and is not to be started again. It does nothing after Crashed.
@@ -73,7 +73,7 @@ func (w *Watch) keepRunning(dir string) {
 		begin := time.Now()
 		output, err := w.runOnce(dir)
 		if systemd.Stopping() { // then no scope can be made
-			w.shutdown()
+			w.shutdown <- parent.Quiet // nothing waits for other units any more
 			return
 		}
 		w.mu.Lock()
@@ -113,8 +113,8 @@ func (w *Watch) runOnce(dir string) (output string, _ error) {
 		return "", err
 	}
 	for line := bufio.NewScanner(lines); line.Scan(); {
-		if line.Text() == saysShutdown {
-			w.shutdown()
+		if stage := parent.Stage(line.Text()); stage == parent.Begun || stage == parent.Quiet {
+			w.shutdown <- stage
 		} else {
 			output = line.Text()
 		}
@@ -123,9 +123,9 @@ func (w *Watch) runOnce(dir string) (output string, _ error) {
 }
 
 // scopeArgs are the arguments of systemd-run for the watcher of a parent, whose program it runs.
-func scopeArgs(parent int, dir string, after ...string) []string {
+func scopeArgs(pid int, dir string, after ...string) []string {
 	args := []string{
-		"--scope", "--quiet", "--collect", fmt.Sprint("--unit=", scopePrefix, parent),
+		"--scope", "--quiet", "--collect", fmt.Sprint("--unit=", scopePrefix, pid),
 		"--description=Varve's watcher for the shutdown of " + strconv.QuoteToASCII(dir),
 		// Each unit for which the watcher waits has a limit of its own.
 		"--property=TimeoutStopSec=30min",
@@ -141,5 +141,5 @@ func scopeArgs(parent int, dir string, after ...string) []string {
 			args = append(args, "--property=After="+strings.ReplaceAll(unit, `\`, `\\`))
 		}
 	}
-	return append(args, fmt.Sprintf("/proc/%d/exe", parent))
+	return append(args, fmt.Sprintf("/proc/%d/exe", pid))
 }

@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 	"github.com/varvefs/varve/fuse"
 )
@@ -95,7 +96,7 @@ func (w *watcher) restart() {
 }
 
 func (w *watcher) holdShutdown() {
-	fmt.Println(saysShutdown)
+	fmt.Println(parent.Begun)
 	if !w.awaitOtherUnits() {
 		return
 	}
@@ -105,6 +106,8 @@ func (w *watcher) holdShutdown() {
 	if strings.HasSuffix(w.unit, ".mount") && os.Getppid() == w.parent {
 		synced = nil
 		_ = syscall.Kill(w.parent, syscall.SIGTERM) // it may just have ended
+	} else {
+		fmt.Println(parent.Quiet)
 	}
 	select {
 	case <-synced:
