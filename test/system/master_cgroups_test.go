@@ -183,6 +183,22 @@ func (f *filler) touch(ctx context.Context, dir inode.Ino, name string) error {
 	return err
 }
 
+// removeAll empties all directories at once, since each removal waits for the master.
+func (f *filler) removeAll(ctx context.Context) error {
+	errs := make([]error, len(f.dirs))
+	var wg sync.WaitGroup
+	for d, dir := range f.dirs {
+		wg.Go(func() {
+			for i := d * filesPerDir; i < min(f.files, (d+1)*filesPerDir) && errs[d] == nil; i++ {
+				errs[d] = f.c.Remove(ctx, dir, fillerName(i), false)
+			}
+		})
+	}
+	wg.Wait()
+	f.files = 0
+	return errors.Join(errs...)
+}
+
 // verify has another client find all files with their sizes, and read some.
 func (f *filler) verify(ctx context.Context, c *client.Client) error {
 	found := 0
@@ -273,7 +289,7 @@ func TestMastersInCgroups(t *testing.T) {
 	}
 	c.awaitProblem("check-memory-limit", true)
 
-	step("changed all pages of inodes during images", func(f *filler) error {
+	step("changed modes during images", func(f *filler) error {
 		for end := time.Now().Add(3 * imageEvery); time.Now().Before(end); {
 			if err := f.each(61, func(dir inode.Ino, name string) error { return f.touch(ctx, dir, name) }); err != nil {
 				return err
@@ -296,9 +312,7 @@ func TestMastersInCgroups(t *testing.T) {
 		if !slices.Contains(gone, f) {
 			return nil
 		}
-		err := f.each(1, func(dir inode.Ino, name string) error { return lib.Remove(ctx, dir, name, false) })
-		f.files = 0
-		return err
+		return f.removeAll(ctx)
 	})
 	c.varve("trash", "purge", "--all", "varve:/")
 	c.awaitProblem("check-memory-limit", false)
