@@ -40,13 +40,16 @@ type images struct {
 // of changelog as it has itself.
 const imageRest = 2
 
-// rest is for image.Save.
-func (im *images) rest(worked time.Duration) {
+// restImage is for image.Save. A master that is nearly full does not rest: each page that changes meanwhile is copied.
+func (l *loop) restImage(worked time.Duration) {
+	if l.published.pressed.Load() {
+		return
+	}
 	t := time.NewTimer(imageRest * worked)
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-im.hurry:
+	case <-l.images.hurry:
 	}
 }
 
@@ -136,7 +139,7 @@ func (l *loop) saveImage(done func(image.File, error)) {
 	im.writer.Add(1)
 	l.exit.background.Go(func() {
 		begun := time.Now()
-		file, err := writeImage(cfg, view, meta, log, im.rest)
+		file, err := writeImage(cfg, view, meta, log, l.restImage)
 		im.writer.Done()
 		met.imageSeconds.UpdateDuration(begun)
 		in.post(func(l *loop) { l.imageSaved(file, err, time.Since(begun), asked) })

@@ -30,7 +30,7 @@ type memoryLimit struct {
 	demand state.Demand
 	at     uint64 // the index at which demand was measured
 
-	pressedAt uint64 // the demand at which this process came close to the end of its memory; 0: it is not close
+	pressedAt uint64 // the demand that the tables had room for when this process became nearly full; 0: it is not
 	smallest  uint64 // the least limit of a master; math.MaxUint64: none has one
 	owner     string // the name of that master
 
@@ -44,7 +44,7 @@ func (m *memoryLimit) follow(st *state.State) {
 }
 
 // own is the limit of this master. If its process fills the memory before the configured limit is reached, because of
-// capabilities or a limit that is too high, the metadata must stay as large as it is.
+// capabilities or a limit that is too high, the tables must stay as large as they are.
 func (m *memoryLimit) own(cfg *Config) uint64 {
 	limit := uint64(math.MaxUint64)
 	for _, bytes := range []uint64{cfg.MemoryLimit, m.pressedAt} {
@@ -138,7 +138,7 @@ func (l *loop) tickMemory() {
 	if !l.published.pressed.Load() {
 		m.pressedAt = 0
 	} else if m.pressedAt == 0 {
-		m.pressedAt, _ = l.memoryUse()
+		m.pressedAt = m.meter.Demand().Refilled()
 	}
 	m.smallest, m.owner = m.own(&l.cfg), l.cfg.Name
 	if l.net == nil {

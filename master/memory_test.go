@@ -216,14 +216,14 @@ func TestMetadataStopsGrowingWhenTheProcessIsFull(t *testing.T) {
 	for i := range 20 {
 		a.mkfile(inode.Root, fmt.Sprint("n", i))
 	}
+	a.removeFiles("n", 10) // a purge during an image is what fills a process most
 	available.Store(1)
 	m.checkResources()
-	eventually(t, "there is no room", func() bool { return a.freeInodes() == 0 })
-	a.removeFiles("n", 20)
-	if files := a.fillMemory("n"); files == 0 || files > 20 {
-		t.Fatalf("%d files in the place of 20", files)
+	eventually(t, "the room has shrunk", func() bool { return a.freeInodes() <= 10 })
+	if files := a.fillMemory("again"); files < 10 || files > 20 {
+		t.Fatalf("%d empty files in the place of 10", files)
 	}
 	available.Store(1 << 50)
 	m.checkResources()
-	eventually(t, "there is room", func() bool { return a.freeInodes() > 0 })
+	eventually(t, "there is room", func() bool { return a.freeInodes() > 1000 })
 }

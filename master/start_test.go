@@ -68,7 +68,7 @@ func TestImageHurries(t *testing.T) {
 	im := &images{hurry: make(chan struct{})}
 	close(im.hurry)
 	begun := time.Now()
-	im.rest(time.Hour)
+	(&loop{images: im}).restImage(time.Hour)
 	if took := time.Since(begun); took > time.Minute {
 		t.Errorf("it rested for %v", took)
 	}

@@ -48,6 +48,9 @@ func (d Demand) Files(bytes uint64) uint64 {
 	return reused + (bytes-reused*reusedNeed)/FileNeed
 }
 
+// Refilled estimates Bytes when typical files have taken the records of all removed ones.
+func (d Demand) Refilled() uint64 { return d.Bytes + uint64(d.freeInodes)*reusedNeed }
+
 // recordTable is a table whose records are allocated and freed.
 type recordTable interface {
 	table
