@@ -238,10 +238,11 @@ func (e *early) flush() {
 // has it. n, which may be nil, has attributes that go with a Commit. No mu is held. The change is visible already, so an
 // interrupted call succeeds.
 func (e *early) persist(ctx context.Context, n *node) {
-	if e.copy().Persist() {
+	file := e.copy()
+	if file == nil || file.Memory.Lasting {
 		return
 	}
-	if Waits(ctx); e.c.tellAsync(ctx) == nil && n != nil {
+	if Waits(ctx); !file.Flush() && e.c.tellAsync(ctx) == nil && n != nil {
 		_ = n.tell(ctx) // the next fsync reports a failure
 	}
 }
