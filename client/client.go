@@ -216,6 +216,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 // startWorkers starts the goroutines that run until the client is closed.
 func (c *Client) startWorkers() {
 	c.spawn(c.background)
+	c.spawn(c.reportLostNames)
 	c.spawn(func() { watchKeys(c.ctx, c) })
 	c.watchServers()
 	c.spawn(c.releaser)

@@ -15,7 +15,7 @@
 //	                  snapdir.go namelock.go whiteout.go
 //	async operations  early.go await.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
-//	successors        save.go suspend.go successor.go inherit.go losses.go lossreport.go
+//	successors        save.go suspend.go successor.go inherit.go losses.go lossreport.go lostnames.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go splitwrite.go epoch.go
 //	chunkservers      health.go routes.go

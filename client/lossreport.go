@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ const lossReportDelay = time.Second
 type lossReport struct {
 	mu    sync.Mutex
 	files []inode.Ino
+	names []wire.LostName // that wait for the session
 }
 
 // reportLoss has the master record that a file has lost writes.
@@ -44,9 +46,41 @@ func (c *Client) sendLossReport(ctx context.Context) {
 	r.files = nil
 	r.mu.Unlock()
 	for part := range slices.Chunk(files, wire.MaxLostWrites) {
-		args, _ := json.Marshal(wire.LostWritesArgs{Inos: part}) // numbers
-		if c.ses.Do(ctx, &wire.Admin{What: wire.AskLostWrites, Args: args}, &wire.AdminReply{}, nil) != nil {
-			return
+		c.tellLosses(ctx, wire.LostWritesArgs{Inos: part})
+	}
+}
+
+func (c *Client) tellLosses(ctx context.Context, lost wire.LostWritesArgs) {
+	args, _ := json.Marshal(lost) // numbers and names
+	_ = c.ses.Do(ctx, &wire.Admin{What: wire.AskLostWrites, Args: args}, &wire.AdminReply{}, nil)
+}
+
+// loseChanges notes changes of an earlier mount that will never be made.
+func (c *Client) loseChanges(changes []wire.Message) {
+	r := &c.lossReport
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.names = append(r.names, namesGiven(changes)...)
+}
+
+// reportLostNames names the files of loseChanges in the log, and to the master. It waits for the session.
+func (c *Client) reportLostNames() {
+	r := &c.lossReport
+	r.mu.Lock()
+	names := r.names
+	r.names = nil
+	r.mu.Unlock()
+	dirs := map[inode.Ino]string{}
+	for _, lost := range names {
+		if _, known := dirs[lost.Dir]; !known {
+			n := c.table.get(lost.Dir)
+			dirs[lost.Dir], _ = n.path(c.ctx) // it may be lost itself
+			n.unpin()
 		}
+		c.log.Error("a file that an earlier mount had made or renamed is lost",
+			"path", path.Join(dirs[lost.Dir], lost.Name), "directory", uint64(lost.Dir))
+	}
+	for part := range slices.Chunk(names, wire.MaxLostWrites) {
+		c.tellLosses(c.ctx, wire.LostWritesArgs{Names: part})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -221,6 +222,9 @@ func TestRebootReplaysNoNameWithoutBytes(t *testing.T) {
 	if b := cl.connect(own); atMaster(t, b, d, "new").Found || !atMaster(t, b, d, "old").Found {
 		t.Error("a file without its bytes has superseded a whole one")
 	}
+	eventually(t, "an event has the lost name", func() bool {
+		return strings.Contains(cl.eventsOfFiles(t), `files-lost-writes "/d/new"`)
+	})
 }
 
 func TestCallerWaitsForSlowWrites(t *testing.T) {

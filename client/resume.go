@@ -93,9 +93,10 @@ func (c *Client) resume(ctx context.Context, log *leftIntents) error {
 		c.log.Warn("only the copy of an intent log is left: changes of the last moment before a crash may be lost", "session", id)
 		list = numbered(list)
 	}
+	var refused, lost []wire.Message
 	if safe := beforePublishing(list); log.outdated() && len(safe) < len(list) {
-		c.log.Error("changes of the last moment before the host went down are lost", "changes", len(list)-len(safe), "first", list[len(safe)])
-		list = safe
+		c.log.Error("changes of the last moment before the host went down are lost", "changes", len(list)-len(safe), "first", list[len(safe)].Kind())
+		lost, list = list[len(safe):], safe
 	}
 	left := session.Left{Cluster: log.Cluster(), Session: id, Held: heldBy(list), Changes: list}
 	cfg := c.sessionConfig()
@@ -108,6 +109,7 @@ func (c *Client) resume(ctx context.Context, log *leftIntents) error {
 			return // Its answer had come before the end, or the file is gone since.
 		}
 		c.log.Error("a change of before the crash is lost", "change", m, "err", err)
+		refused = append(refused, m)
 	})
 	switch {
 	case err == nil:
@@ -117,9 +119,13 @@ func (c *Client) resume(ctx context.Context, log *leftIntents) error {
 		return errForeign
 	case errors.Is(err, session.ErrEnded):
 		c.log.Error("the session of the process that was killed here has expired: these changes are lost",
-			"session", id, "changes", len(list), "first", list[0], "err", err)
+			"session", id, "changes", len(list), "first", list[0].Kind(), "err", err)
+		refused = list
 	default:
 		return err
+	}
+	if c.loseChanges(slices.Concat(refused, lost)); c.ses.ID() != 0 { // the disk has come late
+		c.spawn(c.reportLostNames)
 	}
 	return nil
 }

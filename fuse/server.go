@@ -35,6 +35,9 @@ type Config struct {
 	Log        *slog.Logger
 	Metrics    *metrics.Set
 
+	// MapAll is, for a mount without a Client, the user to whom its rule is expected to map all users; nil: to none.
+	MapAll *auth.User
+
 	// Memory says how many bytes the requests in work should have at most; nil: any number.
 	// The kernel's read-ahead follows what it says at first. It is asked often.
 	Memory func() int64
@@ -77,10 +80,11 @@ func Mount(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	store.SetMountpoint(dir)
-	if c, m := cfg.Client, store.Mount; c != nil && c.Rule() != nil {
-		if all := c.Rule().MapAll; all != nil {
-			m.MapsAll, m.MapUid, m.MapGid = true, all.Uid, all.Gid
-		}
+	if c := cfg.Client; c != nil && c.Rule() != nil {
+		cfg.MapAll = c.Rule().MapAll
+	}
+	if all, m := cfg.MapAll, store.Mount; all != nil {
+		m.MapsAll, m.MapUid, m.MapGid = true, all.Uid, all.Gid
 	}
 	fd, err := transport.Mount(dir, o, !store.Mount.MapsAll)
 	if err != nil {

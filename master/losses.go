@@ -2,6 +2,7 @@ package master
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
@@ -18,7 +19,11 @@ import (
 func (l *loop) askLostWrites(q *request, args wire.LostWritesArgs) (*struct{}, error) {
 	files := args.Inos[:min(len(args.Inos), wire.MaxLostWrites)]
 	files = slices.DeleteFunc(files, func(ino inode.Ino) bool { return !q.s.access().Reaches(ino) })
-	l.recordFiles(q.s, wire.EventFilesLostWrites, files)
+	names := args.Names[:min(len(args.Names), wire.MaxLostWrites)]
+	names = slices.DeleteFunc(names, func(n wire.LostName) bool {
+		return !q.s.access().Reaches(n.Dir) || n.Name == ".." || strings.Contains(n.Name, "/")
+	})
+	l.recordFiles(q.s, wire.EventFilesLostWrites, files, names)
 	return &struct{}{}, nil
 }
 
@@ -29,8 +34,9 @@ type namingRecovery struct {
 }
 
 func (r namingRecovery) Start(id chunk.ID) {
-	if c, ok := r.l.st.Chunk(id); ok {
-		r.nameFiles(c.Lease)
+	c, _ := r.l.st.Chunk(id)
+	if s := r.l.sessions[c.Lease]; s != nil && s.gone() {
+		r.l.nameUnsynced(s)
 	}
 	r.Recovery.Start(id)
 }
@@ -38,29 +44,31 @@ func (r namingRecovery) Start(id chunk.ID) {
 func (r namingRecovery) StartFile(session uint64, ino inode.Ino, committed bool) {
 	if s := r.l.sessions[session]; s != nil && s.gone() &&
 		slices.ContainsFunc(state.LeasesIn(r.l.st, ino), func(k state.ChunkSlot) bool { return k.Lease == session }) {
-		r.nameFiles(session)
+		r.l.nameUnsynced(s)
 	}
 	r.Recovery.StartFile(session, ino, committed)
 }
 
-// nameFiles names all files in which a session has leases, once in each absence.
-func (r namingRecovery) nameFiles(session uint64) {
-	s := r.l.sessions[session]
-	if s == nil || !s.gone() || s.filesNamed {
+// nameUnsynced names all files in which a session has leases, once in each absence.
+func (l *loop) nameUnsynced(s *session) {
+	if s.filesNamed {
 		return
 	}
 	s.filesNamed = true
 	var files []inode.Ino
-	for _, c := range r.l.st.LeasesOf(session) {
+	for _, c := range l.st.LeasesOf(s.id) {
 		files = append(files, c.Ino)
 	}
-	r.l.recordFiles(s, wire.EventFilesUnsynced, files)
+	l.recordFiles(s, wire.EventFilesUnsynced, files, nil)
 }
 
 // recordFiles records events with the paths of some files of a mount.
-func (l *loop) recordFiles(s *session, kind wire.EventKind, files []inode.Ino) {
+func (l *loop) recordFiles(s *session, kind wire.EventKind, files []inode.Ino, names []wire.LostName) {
 	slices.Sort(files)
-	for _, text := range events.ListFiles(slices.Compact(files), l.st.PathOf) {
+	for _, ino := range slices.Compact(files) {
+		names = append(names, wire.LostName{Dir: ino})
+	}
+	for _, text := range events.ListFiles(names, l.st.PathOf) {
 		host{l}.Record(wire.Event{Kind: kind, Subject: s.host + ":" + s.mount, Text: text})
 	}
 }

@@ -24,8 +24,9 @@ func awaitFiles(t *testing.T, m *Master, kind wire.EventKind, text string) {
 func TestLostWritesOfOthers(t *testing.T) {
 	x := newTwoSides(t, nil)
 	files := []inode.Ino{x.secret.file, x.own.file, 1 << 40, x.own.file}
-	x.guest(t, wire.CredentialArgs{}).must(asking(wire.AskLostWrites, wire.LostWritesArgs{Inos: files}), nil)
-	awaitFiles(t, x.m, wire.EventFilesLostWrites, `"/own/own-file"`)
+	names := []wire.LostName{{Dir: x.secret.dir, Name: "f"}, {Dir: x.own.dir, Name: "../f"}, {Dir: x.own.dir, Name: "f"}}
+	x.guest(t, wire.CredentialArgs{}).must(asking(wire.AskLostWrites, wire.LostWritesArgs{Inos: files, Names: names}), nil)
+	awaitFiles(t, x.m, wire.EventFilesLostWrites, `"/own/f", "/own/own-file"`)
 }
 
 // TestFilesOfAnEndedWriterAreNamed: the session of a host that has crashed is ended by its next mount.
@@ -40,6 +41,9 @@ func TestFilesOfAnEndedWriterAreNamed(t *testing.T) {
 		mt.acquire(ino, inode.R|inode.W)
 		mt.must(&wire.Lease{Ino: ino, Count: 2}, nil)
 	}
-	mt.must(&wire.SessionClose{}, nil)
+	mt.conn.Close()
+	next := dialMount(t, m)
+	next.must(&wire.SessionOpen{Session: mt.session.Session, Try: 1 << 60, Path: "/", Finish: true}, nil)
+	next.must(&wire.SessionClose{}, nil)
 	awaitFiles(t, m, wire.EventFilesUnsynced, `"/a", "/b"`)
 }

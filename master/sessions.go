@@ -210,6 +210,10 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		l.detach(old)
 		old.Close()
 	}
+	if m.Finish {
+		l.nameUnsynced(s)
+	}
+	s.filesNamed = m.Finish
 	s.noteOvertaken(l, m.Held)
 	if m.Lapsed > 0 && !s.tracked(l) && l.mastersHave(wire.LongSessions) {
 		l.log1(&state.SessionExpiry{ID: s.id}, nil) // it is about to be tracked, and this answer may be lost
@@ -257,7 +261,6 @@ func (l *loop) releaseStale(s *session) {
 // attach ties a session to the connection of q.
 func (l *loop) attach(s *session, q *request) {
 	s.conn, s.state, s.seen, s.peer = q.conn, sessionAttached, l.now, q.conn
-	s.filesNamed = false
 	_, s.addr = q.conn.Peer()
 	s.key, _ = q.conn.Credential()
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")

@@ -12,13 +12,20 @@ const AskEvents = "events"
 // AskLostWrites is a mount's report of files that have lost writes, for the log of events: LostWritesArgs; no answer.
 const AskLostWrites = "lostwrites"
 
-// LostWritesArgs lists up to MaxLostWrites files.
+// LostWritesArgs lists up to MaxLostWrites files, and as many names.
 type LostWritesArgs struct {
-	Inos []inode.Ino `json:"inos"`
+	Inos  []inode.Ino `json:"inos"`
+	Names []LostName  `json:"names,omitempty"`
+}
+
+// LostName is a name that a mount had given to a file, and of which the master never heard.
+type LostName struct {
+	Dir  inode.Ino `json:"dir"`
+	Name string    `json:"name"`
 }
 
 // MaxLostWrites bounds the files of one report.
-const MaxLostWrites = 10000
+const MaxLostWrites = 1000
 
 // EventKind says what has happened. Its first word is its topic, as "disk" in "disk-failed". Later versions may have
 // further kinds.

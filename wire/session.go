@@ -38,6 +38,9 @@ type SessionOpen struct {
 	Cached inode.Filter
 	// Timeline is what the mount has seen of the changelog. With the feature Release6.
 	Timeline Timeline
+	// Finish says that the mount is dead, and that the next one only replays its changes and ends the session. With the
+	// feature Release7.
+	Finish bool
 }
 
 // MaxHeldLocks is how many locks a SessionOpen or its reply has room for, beside the rest.
@@ -104,6 +107,9 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 	if has(c, Release6) {
 		c.U64(&m.Timeline.Forks)
 		markFields(c, &m.Timeline.Seen)
+	}
+	if has(c, Release7) {
+		c.Bool(&m.Finish)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/supervisor"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/keyfile"
 )
 
@@ -39,7 +40,10 @@ var roleChecks = map[string]func(*conf.File) error{
 		return err
 	},
 	"mount": func(f *conf.File) error {
-		_, err := fuse.ParseOptions(f.Mount.Options)
+		o, err := fuse.ParseOptions(f.Mount.Options)
+		if name := cmp.Or(o.Credential, f.Mount.Credential); err == nil && name != "" {
+			_, err = credential.Read(name)
+		}
 		return err
 	},
 }

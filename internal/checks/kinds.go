@@ -59,7 +59,7 @@ var all = []check{
 		remedy: "Give its host or cgroup more. A master needs memory for each file, also in the trash and in snapshots, " +
 			"and refuses new files at master.memory-limit; any other daemon is killed by the kernel."},
 	{kind: MemoryLimit, text: "refuses new files, clones and snapshots",
-		remedy: "Remove files or snapshots, and run 'varve trash purge'. Or restart the master that is named with more " +
+		remedy: "Remove files or snapshots, and run 'varve trash purge --all DIR'. Or restart the master that is named with more " +
 			"memory, and with a higher master.memory-limit if that is set."},
 	{kind: Stall, text: "stands still",
 		remedy: "A leader hands over if another master can take over. Check whether a disk of that host hangs. " +

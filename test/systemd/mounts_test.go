@@ -130,13 +130,40 @@ printf '[Scope]\nTimeoutStopSec=2' > varve-shutdown-.scope.d/short.conf
 printf '[Service]\nTimeoutStopSec=2' > varve-mount@.service.d/short.conf
 systemctl enable --now varve-mount@mnt-varve` + awaitWatcher)
 	server.Run("pkill -STOP -f '^/usr/bin/varve chunkd'")
-	client.Run("echo text > /mnt/varve/closed")
+	client.Run("cd /mnt/varve; mkdir d; for f in closed d/1 d/2; do echo text > $f; done; mv d/2 d/renamed")
 	client.PowerOff()
 	server.Run("pkill -KILL -f '^/usr/bin/varve chunkd'")
 	client.Boot()
 	client.Run(`timeout 30 sh -c 'until journalctl -b | grep "may have been lost.*path=/mnt/varve/closed"; do sleep .2; done'
 if sync /mnt/varve/closed; then false; fi`)
-	server.Run(`timeout 30 sh -c 'until varve events | grep "files-lost-writes.*/closed"; do sleep .2; done'`)
+	server.Run(`timeout 30 sh -c 'until varve events | grep "files-lost-writes.*/closed"; do sleep .2; done'
+timeout 30 sh -c 'until varve events | grep "files-lost-writes.*/d/renamed"; do sleep .2; done'`)
+}
+
+// TestPowerCutNamesFiles: the file that a client was writing is named, though its next mount ends the old session.
+func TestPowerCutNamesFiles(t *testing.T) {
+	server, client := serverAndClient(t)
+	client.Run(`systemctl enable --now varve-mount@mnt-varve; sync
+systemd-run sh -c 'while sleep .1; do echo line; done > /mnt/varve/log'; sleep 2`)
+	client.Cut()
+	client.Boot()
+	server.Run(`timeout 30 sh -c 'until varve events | grep "files-unsynced.*/log"; do sleep .2; done'`)
+}
+
+// TestLocalLinesOfFstab: systemd takes a line without _netdev for a local disk, mounts it before there is a network, and
+// stops all services if that fails.
+func TestLocalLinesOfFstab(t *testing.T) {
+	server, client := serverAndClient(t)
+	server.Run("varve client add all --path / --map-all 77:77 --out /share/all.credential")
+	client.Run(`cp -p /share/all.credential /etc/varve/
+echo 'mfsmount /mnt/varve fuse credential=/etc/varve/all.credential 0 0' > /etc/fstab
+systemctl daemon-reload; systemctl start /mnt/varve`)
+	client.Reboot()
+	client.Run(`setpriv --reuid 5 sh -c 'umask 77; mkdir /mnt/varve/d; touch /mnt/varve/d/f'` + awaitWatcher)
+	server.Cut()
+	client.Run("kill -KILL $(ps -o ppid= -C mount-watcher); sleep 35; systemctl is-active ssh /mnt/varve")
+	server.Boot()
+	client.Run("grep ready /mnt/varve/ready")
 }
 
 // TestIdleShutdownWithoutServers: a mount that has nothing to write does not wait for the cluster.

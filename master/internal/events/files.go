@@ -2,25 +2,27 @@ package events
 
 import (
 	"fmt"
+	"path"
 	"strconv"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
 )
 
 // listRoom is the part of an event's text for paths. The rest is for the count of further files.
 const listRoom = state.MaxEventText - len(" and 4294967295 more")
 
-// ListFiles makes the texts of events that name files: no more of them than the limiter admits at once. It leaves out
-// a file for which path returns "".
-func ListFiles(files []inode.Ino, path func(inode.Ino) string) (texts []string) {
-	for i, ino := range files {
-		name := path(ino)
+// ListFiles makes the texts of events that name files: no more of them than the limiter admits at once. A file without a
+// Name is its Dir itself. It leaves out those for whose Dir pathOf returns "".
+func ListFiles(files []wire.LostName, pathOf func(inode.Ino) string) (texts []string) {
+	for i, f := range files {
+		name := pathOf(f.Dir)
 		if name == "" {
 			continue
 		}
-		if name = strconv.Quote(name); len(name) > listRoom {
-			name = fmt.Sprint("inode ", uint64(ino))
+		if name = strconv.Quote(path.Join(name, f.Name)); len(name) > listRoom {
+			name = fmt.Sprintf("%.40q at inode %d", f.Name, uint64(f.Dir))
 		}
 		switch last := len(texts) - 1; {
 		case last >= 0 && len(texts[last])+len(", ")+len(name) <= listRoom:

@@ -1,41 +1,52 @@
 package mount
 
 import (
+	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
 
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/watcher"
 	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // After a power cut the masters may come long after a client. A mount that gave up would let the host's services start
-// on the empty directory, or fail for good. So during a boot a mount behaves as with the option bg.
+// on the empty directory, or fail for good. For a line of fstab without _netdev and nofail, systemd would even stop them
+// all. So a mount that no operator is waiting for behaves as with the option bg.
 
-// laterAtBoot reports whether a mount with these options takes bg if the host boots. The options fg and retry rule that
-// out, and so does a rule that maps all users, which must be known before the mount is made.
-func laterAtBoot(words, state, dir string) bool {
+// unattended reports whether a mount with these options takes bg: at a boot, or when a watcher has restarted its unit.
+// The options fg and retry rule that out.
+func unattended(words string) bool {
 	opts, err := fuse.ParseOptions("bg," + words)
-	if err != nil || !opts.Later || opts.Retry >= 0 || opts.Meta || !systemd.Booting() {
-		return false
+	return err == nil && opts.Later && opts.Retry < 0 && !opts.Meta && (watcher.TakeRestart() || systemd.Booting())
+}
+
+// mapsAllFile has the user to whom the last mount on the directory has mapped all users, as UID:GID. That must be known
+// before the mount is made.
+func (j *job) mapsAllFile() string {
+	return filepath.Join(j.Mount.State, url.PathEscape(j.Dir)+".maps-all")
+}
+
+// lastMapAll reads mapsAllFile; nil: there is none.
+func (j *job) lastMapAll() *auth.User {
+	var u auth.User
+	text, _ := os.ReadFile(j.mapsAllFile())
+	if _, err := fmt.Sscanf(string(text), "%d:%d\n", &u.Uid, &u.Gid); err != nil || j.Mount.State == "" || j.KeyFile != "" || j.Key != nil {
+		return nil
 	}
-	abs, _ := filepath.Abs(dir) // else the mount fails
-	_, err = os.Stat(mapsAllFile(state, abs))
-	return err != nil
+	return &u
 }
 
-// mapsAllFile exists if the last mount on dir had a rule that maps all users.
-func mapsAllFile(state, dir string) string {
-	return filepath.Join(state, url.PathEscape(dir)+".maps-all")
-}
-
-// noteMapsAll keeps mapsAllFile current. Without it the mount only has the drawback of bg.
-func noteMapsAll(state, dir string, mapsAll bool) {
-	switch name := mapsAllFile(state, dir); {
-	case state == "":
-	case mapsAll:
-		_ = os.WriteFile(name, nil, 0o600)
+// noteMapAll keeps mapsAllFile current. Without it a mount with bg only checks permissions twice.
+func (j *job) noteMapAll(cl *client.Client) {
+	switch rule := cl.Rule(); {
+	case j.Mount.State == "":
+	case rule != nil && rule.MapAll != nil:
+		_ = os.WriteFile(j.mapsAllFile(), fmt.Appendf(nil, "%d:%d\n", rule.MapAll.Uid, rule.MapAll.Gid), 0o600)
 	default:
-		_ = os.Remove(name)
+		_ = os.Remove(j.mapsAllFile())
 	}
 }

@@ -135,7 +135,7 @@ func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
 			return fmt.Errorf("mount option http: %w", err)
 		}
 	}
-	opts.Later = opts.Later || a.foreground && laterAtBoot(a.options, f.Mount.State, a.dir)
+	opts.Later = opts.Later || a.foreground && unattended(a.options)
 	if flag := c.Flags().Lookup("credential"); flag != nil && flag.Changed {
 		opts.Credential = f.Mount.Credential
 	}

@@ -140,7 +140,7 @@ func (m *mounting) connect(ctx context.Context) error {
 			if m.endsSoon.Load() {
 				cl.StopDeferring()
 			}
-			go noteMapsAll(m.Mount.State, m.Dir, cl.Rule() != nil && cl.Rule().MapAll != nil)
+			go m.noteMapAll(cl)
 			return nil
 		}
 		if !silent || ctx.Err() != nil || time.Since(begin) >= patience {

@@ -149,7 +149,11 @@ func (w *worker) mount(ctx context.Context) (answer parent.Message, err error) {
 	w.adopt(answer.Files)
 	answer.Monitor = w.serveMetrics(ctx)
 	if err = w.connectFirst(ctx); err == nil {
-		w.server, err = fuse.Mount(w.fuseConfig())
+		cfg := w.fuseConfig()
+		if cfg.Client == nil {
+			cfg.MapAll = w.lastMapAll()
+		}
+		w.server, err = fuse.Mount(cfg)
 	}
 	if err != nil {
 		return answer, errors.Join(err, w.close())

@@ -94,6 +94,9 @@ func (a *asker) drainForRemoval(id string) error {
 	if err == nil {
 		d, err = a.awaitDrain(d)
 	}
+	if a.c.Context().Err() != nil {
+		return errors.New("the drain goes on, so do not pull the disk yet; run this command again, or 'varve disk undrain " + id + "'")
+	}
 	if err == nil && d.Last {
 		return fmt.Errorf("%s is drained. %s, then run 'varve server forget %s'", drainTitle(d), d.Removal(), d.Server)
 	}

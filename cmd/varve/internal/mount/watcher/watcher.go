@@ -84,10 +84,17 @@ func (w *watcher) listen() {
 	}
 }
 
+// restartFile exists from a watcher's restart of a unit until its next mount.
+func restartFile(unit string) string { return "/run/varve-restart-" + unit }
+
+// TakeRestart reports whether a watcher has restarted the unit of this process. It says so only once.
+func TakeRestart() bool { return os.Remove(restartFile(systemd.OwnUnit())) == nil }
+
 // restart restarts the mount unit, unless another mount has taken the place of the dead one.
 func (w *watcher) restart() {
 	for range 15 { // the worker ends a moment after its parent
 		if fuse.IsDead(w.dir) {
+			_ = os.WriteFile(restartFile(w.unit), nil, 0o600)                          // else the mount gives up if the masters are away
 			_, _ = systemd.Run("systemctl", "try-restart", "--no-block", "--", w.unit) // it fails during a shutdown
 			return
 		}
