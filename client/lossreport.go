@@ -19,7 +19,7 @@ const lossReportDelay = time.Second
 type lossReport struct {
 	mu    sync.Mutex
 	files []inode.Ino
-	names []wire.LostName // that wait for the session
+	names []givenName // that wait for the session
 }
 
 // reportLoss has the master record that a file has lost writes.
@@ -55,7 +55,7 @@ func (c *Client) tellLosses(ctx context.Context, lost wire.LostWritesArgs) {
 	_ = c.ses.Do(ctx, &wire.Admin{What: wire.AskLostWrites, Args: args}, &wire.AdminReply{}, nil)
 }
 
-// loseChanges notes changes of an earlier mount that will never be made.
+// loseChanges notes changes of an earlier mount that will not be made, unless that mount had made them.
 func (c *Client) loseChanges(changes []wire.Message) {
 	r := &c.lossReport
 	r.mu.Lock()
@@ -67,17 +67,22 @@ func (c *Client) loseChanges(changes []wire.Message) {
 func (c *Client) reportLostNames() {
 	r := &c.lossReport
 	r.mu.Lock()
-	names := r.names
+	given := r.names
 	r.names = nil
 	r.mu.Unlock()
 	dirs := map[inode.Ino]string{}
-	for _, lost := range names {
+	var names []wire.LostName
+	for _, lost := range given {
+		if now, err := c.Lookup(c.ctx, lost.Dir, lost.Name); err == nil && now.Attr.Ino == lost.ino {
+			continue
+		}
+		names = append(names, lost.LostName)
 		if _, known := dirs[lost.Dir]; !known {
 			n := c.table.get(lost.Dir)
 			dirs[lost.Dir], _ = n.path(c.ctx) // it may be lost itself
 			n.unpin()
 		}
-		c.log.Error("a file that an earlier mount had made or renamed is lost",
+		c.log.Error("a file that an earlier mount had made or renamed may be lost",
 			"path", path.Join(dirs[lost.Dir], lost.Name), "directory", uint64(lost.Dir))
 	}
 	for part := range slices.Chunk(names, wire.MaxLostWrites) {

@@ -3,34 +3,41 @@ package client
 import (
 	"slices"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
 
+// givenName is a name with its file.
+type givenName struct {
+	wire.LostName
+	ino inode.Ino
+}
+
 // namesGiven lists the names that a series of changes would have left behind.
-func namesGiven(changes []wire.Message) (names []wire.LostName) {
+func namesGiven(changes []wire.Message) (names []givenName) {
 	at := map[wire.LostName]int{}
 	take := func(n wire.LostName) {
 		if i, ok := at[n]; ok {
-			names[i] = wire.LostName{}
+			names[i] = givenName{}
 			delete(at, n)
 		}
 	}
-	give := func(n wire.LostName) {
+	give := func(n wire.LostName, ino inode.Ino) {
 		take(n)
-		at[n], names = len(names), append(names, n)
+		at[n], names = len(names), append(names, givenName{n, ino})
 	}
 	for _, change := range changes {
 		switch m := change.(type) {
 		case *wire.Make:
-			give(wire.LostName{Dir: m.Parent, Name: m.Name})
+			give(wire.LostName{Dir: m.Parent, Name: m.Name}, m.Ino)
 		case *wire.Link:
-			give(wire.LostName{Dir: m.Parent, Name: m.Name})
+			give(wire.LostName{Dir: m.Parent, Name: m.Name}, m.Ino)
 		case *wire.Rename:
 			take(wire.LostName{Dir: m.Parent, Name: m.Name})
-			give(wire.LostName{Dir: m.NewParent, Name: m.NewName})
+			give(wire.LostName{Dir: m.NewParent, Name: m.NewName}, m.Ino)
 		case *wire.Remove:
 			take(wire.LostName{Dir: m.Parent, Name: m.Name})
 		}
 	}
-	return slices.DeleteFunc(names, func(n wire.LostName) bool { return n.Name == "" })
+	return slices.DeleteFunc(names, func(n givenName) bool { return n.Name == "" })
 }

@@ -39,7 +39,7 @@ type Master struct {
 	ImagesKept    int      `toml:"images-kept" default:"3" check:"1..100" help:"images to keep"`
 	SessionLease  Duration `toml:"session-lease" default:"10s" check:"0,100ms..24h" help:"how long a silent mount keeps capabilities that others want; locks six times as long; 0: 10s"`
 	SessionKeep   Duration `toml:"session-keep" default:"1h" check:"0,100ms.." help:"how long a silent mount keeps its session, and all that no other mount wants; at least six leases"`
-	MemoryLimit   Size     `toml:"memory-limit" default:"0" check:"0,1MiB.." help:"memory that the metadata may need, with room for images and a failover; at the smallest limit of all masters, new files fail with ENOSPC; 0: three quarters of the host's or the cgroup's memory"`
+	MemoryLimit   Size     `toml:"memory-limit" default:"0" check:"0,1MiB.." help:"memory that the metadata may need, with room for images and a failover; at the smallest limit of all masters, new files fail with ENOSPC; 0: the host's or the cgroup's memory, less 2GiB and a 64th, or less a quarter if that is smaller"`
 	Capabilities  int      `toml:"capabilities" default:"4000000" check:"1000..1000000000" help:"most inodes that all mounts together may cache, each counted once for every mount; one costs about 120 bytes of memory"`
 	RepairDelay   Duration `toml:"repair-delay" default:"10s" check:"0,1ms.." help:"how long a lost chunkserver may come back before its chunks are copied anew; chunks with one copy left wait 1s; 0: 10s"`
 	StripeDelay   Duration `toml:"stripe-delay" default:"5m" check:"0,1ms.." help:"how long a chunk of a class with an erasure code rests after a write before it is coded; 0: 5m"`

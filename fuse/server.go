@@ -133,6 +133,15 @@ func (cfg *Config) complete() *options.Options {
 	return &o
 }
 
+// Accepts refuses the first client of a mount that Config.MapAll has wrongly made without the kernel's checks.
+func (s *Server) Accepts(c *client.Client) error {
+	if m, rule := s.fs.store.Mount, c.Rule(); m.Root.Load() == 0 && m.MapsAll && (rule == nil || rule.MapAll == nil) {
+		return errors.New("it was made for a rule that maps all users, as the last mount here had, and has got another; " +
+			"mount it again")
+	}
+	return nil
+}
+
 // Connect gives a mount its client, if Config had none, and lets the programs go on that wait for it. The Notifier
 // must be the client's.
 func (s *Server) Connect(c *client.Client) {

@@ -43,16 +43,11 @@ func (m *memoryLimit) follow(st *state.State) {
 	m.meter, m.at, m.reserving = state.NewMeter(st), math.MaxUint64, 0
 }
 
-// own is the limit of this master. If its process fills the memory before the configured limit is reached, because of
-// capabilities or a limit that is too high, the tables must stay as large as they are.
-func (m *memoryLimit) own(cfg *Config) uint64 {
-	limit := uint64(math.MaxUint64)
-	for _, bytes := range []uint64{cfg.MemoryLimit, m.pressedAt} {
-		if bytes != 0 {
-			limit = min(limit, bytes)
-		}
+// lower takes a limit of a master; 0 is none.
+func (m *memoryLimit) lower(limit uint64, owner string) {
+	if limit != 0 && limit < m.smallest {
+		m.smallest, m.owner = limit, owner
 	}
-	return limit
 }
 
 // memoryUse returns the demand and its limit. The bound on records counts as a limit in the same proportion.
@@ -132,7 +127,9 @@ func (l *loop) reserveNumbers(c *change, want uint32) uint32 {
 	return uint32(count)
 }
 
-// tickMemory follows the limits of all masters. That of a master which is down still counts: it has to come back.
+// tickMemory follows the limits of all masters. That of a master which is down still counts: it has to come back. If a
+// process fills its memory before that limit is reached, because of capabilities or a limit that is too high, the tables
+// must stay as large as they are while it runs.
 func (l *loop) tickMemory() {
 	m := &l.memory
 	if !l.published.pressed.Load() {
@@ -140,13 +137,15 @@ func (l *loop) tickMemory() {
 	} else if m.pressedAt == 0 {
 		m.pressedAt = m.meter.Demand().Refilled()
 	}
-	m.smallest, m.owner = m.own(&l.cfg), l.cfg.Name
+	m.smallest, m.owner = math.MaxUint64, l.cfg.Name
+	m.lower(l.cfg.MemoryLimit, l.cfg.Name)
+	m.lower(m.pressedAt, l.cfg.Name)
 	if l.net == nil {
 		return
 	}
 	for _, b := range l.net.Beats() {
-		if b.MemoryLimit != 0 && b.MemoryLimit < m.smallest {
-			m.smallest, m.owner = b.MemoryLimit, b.Name
+		if m.lower(b.MemoryLimit, b.Name); b.Connected {
+			m.lower(b.PressedLimit, b.Name)
 		}
 	}
 }

@@ -227,3 +227,18 @@ func TestMetadataStopsGrowingWhenTheProcessIsFull(t *testing.T) {
 	m.checkResources()
 	eventually(t, "there is room", func() bool { return a.freeInodes() > 1000 })
 }
+
+func TestPressureEndsWithItsProcess(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t, nil)
+	lead := c.leader()
+	full := c.other(lead).cfg
+	c.kill(c.other(lead))
+	full.available = func() int64 { return 1 }
+	c.cfg[full.ID] = full
+	c.start(full.ID)
+	a := newMount(t, lead).keepAlive()
+	eventually(t, "the standby's pressure counts", func() bool { return a.freeInodes() < 1000 })
+	c.kill(c.other(lead))
+	eventually(t, "there is room", func() bool { return a.freeInodes() > 1000 })
+}

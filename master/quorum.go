@@ -136,7 +136,7 @@ func (l *loop) describeSelf() {
 		ID: l.cfg.ID, What: wire.VoterMaster, Name: l.cfg.Name, Version: l.cfg.Version, Pid: uint32(os.Getpid()),
 		Clients: l.cfg.reachable(l.cfg.ClientAddr), Chunkds: l.cfg.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
 		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: l.published.memory.Load(),
-		Addrs: l.clientAddrs(), MemoryLimit: l.memory.own(&l.cfg),
+		Addrs: l.clientAddrs(), MemoryLimit: l.cfg.MemoryLimit, PressedLimit: l.memory.pressedAt,
 	}
 	l.published.self.Store(b)
 	cluster := l.st.Cluster()

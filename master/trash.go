@@ -93,7 +93,7 @@ func (l *loop) lookupTrash(q *request, m *wire.Lookup) bool {
 
 // makeRoom answers wire.MakeRoom.
 func (l *loop) makeRoom(q *request, m *wire.MakeRoom) {
-	if l.memoryLevel() != wire.MemoryFree { // the write may lack memory, for which the trash is not given up
+	if l.memoryLevel() == wire.MemoryFull { // the write may lack memory, for which the trash is not given up
 		l.refuse(q, status.NoSpace)
 		return
 	}

@@ -67,7 +67,8 @@ type VoterBeat struct {
 
 	Addrs []string // all at which it serves mounts and tools, as IP:PORT; first the one that Clients stands for
 
-	MemoryLimit uint64 // bytes that a master can give its metadata; 0: not known
+	MemoryLimit  uint64 // bytes that a master may give its metadata; 0: not known
+	PressedLimit uint64 // the same for as long as its process is nearly full; 0: it is not
 }
 
 // VoterDigest stands for all that a voter has applied up to an entry.
@@ -115,6 +116,7 @@ func (m *VoterBeat) Fields(c *codec.Codec) {
 	addressFields(c, &m.Addrs)
 	if has(c, Release7) {
 		c.U64(&m.MemoryLimit)
+		c.U64(&m.PressedLimit)
 	}
 }
 

@@ -249,9 +249,10 @@ func masterLog(f *conf.File) *slog.Logger {
 	return log
 }
 
-// memoryLimit leaves a quarter of the memory to capabilities, buffers, and what no limit refuses, such as the trash.
+// memoryLimit leaves a part of the memory to capabilities, buffers, and what no limit refuses, such as the trash.
 func memoryLimit(f *conf.File) uint64 {
-	return cmp.Or(uint64(f.Master.MemoryLimit), uint64(memory.Available()/4*3))
+	all := uint64(memory.Available())
+	return cmp.Or(uint64(f.Master.MemoryLimit), all-min(all/4, 2<<30+all/64))
 }
 
 func trashMemory(f *conf.File) uint64 {

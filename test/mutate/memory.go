@@ -3,7 +3,7 @@ package main
 // memoryMutations let a master grow beyond its memory, or refuse what a mount has acknowledged.
 var memoryMutations = []aimed{
 	{mutation{"memory-own-limit-only", "the leader ignores the limit of a smaller standby", "master/memory.go",
-		"b.MemoryLimit != 0 && b.MemoryLimit < m.smallest", "false"}, [][]string{quick("./master", "SmallestMaster")}},
+		"m.lower(b.MemoryLimit, b.Name); b.Connected", "b.Connected"}, [][]string{quick("./master", "SmallestMaster")}},
 	{mutation{"memory-async-create-refused", "a full master refuses a create that has returned to its program",
 		"master/handlers_mount_names.go", "if m.Ino == 0 { // else its memory", "if true { // else its memory"},
 		[][]string{quick("./master", "SurviveFullMemory")}},

@@ -164,6 +164,18 @@ systemctl daemon-reload; systemctl start /mnt/varve`)
 	client.Run("kill -KILL $(ps -o ppid= -C mount-watcher); sleep 35; systemctl is-active ssh /mnt/varve")
 	server.Boot()
 	client.Run("grep ready /mnt/varve/ready")
+
+	// A mount that has wrongly expected that mapping serves no user.
+	client.PowerOff()
+	server.Run("rm /share/all.credential; varve client add plain --path / --out /share/all.credential")
+	server.PowerOff()
+	client.Boot()
+	client.Run(`cp -p /share/all.credential /etc/varve/; systemctl stop /mnt/varve
+varve mount -o bg --credential /etc/varve/all.credential /mnt/varve
+setpriv --reuid 6 sh -c 'ls /mnt/varve/d > /tmp/seen 2>&1; echo done >> /tmp/seen' > /dev/null 2>&1 &`)
+	server.Boot()
+	client.Run(`timeout 60 sh -c 'until grep -s done /tmp/seen; do sleep .2; done'; if grep -x f /tmp/seen; then false; fi
+varve mount --credential /etc/varve/all.credential /mnt/varve; [ ! -e /var/lib/varve/mount/*.maps-all ]`)
 }
 
 // TestIdleShutdownWithoutServers: a mount that has nothing to write does not wait for the cluster.

@@ -120,7 +120,8 @@ func (m *mounting) close() error {
 	if cl == nil {
 		return nil
 	}
-	m.stopDeferring() // for the case that this process is killed while it waits
+	go m.noteMapAll(cl) // the rule may have changed
+	m.stopDeferring()   // for the case that this process is killed while it waits
 	ctx, giveUp := context.WithCancel(context.Background())
 	defer giveUp()
 	go func() {

@@ -197,6 +197,18 @@ func (m *mounting) explain(masters []string, err error) error {
 	return fmt.Errorf("connect to %s%s: %w", strings.Join(masters, ", "), without, settings.Unreachable(err))
 }
 
+// connectTo is connect for a mount that is made already.
+func (m *mounting) connectTo(ctx context.Context, server *fuse.Server) error {
+	if err := m.connect(ctx); err != nil {
+		return err
+	}
+	err := server.Accepts(m.client.Load())
+	if err != nil {
+		m.noteMapAll(m.client.Load()) // before the next mount reads it
+	}
+	return err
+}
+
 // connectLater gives a mount its client when a master was reached. If none will have it, the mount ends, and
 // the system's log says why: the parent process has ended.
 func (m *mounting) connectLater(ctx context.Context, server *fuse.Server) error {
@@ -205,7 +217,7 @@ func (m *mounting) connectLater(ctx context.Context, server *fuse.Server) error 
 		server.Serve()
 		unmounted()
 	}()
-	err := m.connect(ctx)
+	err := m.connectTo(ctx, server)
 	switch {
 	case err == nil:
 		m.log.Info("connected", "dir", m.Dir)

@@ -116,7 +116,7 @@ func (w *worker) takeOver(ctx context.Context, kept []int, patience time.Duratio
 		time.AfterFunc(endedPatience, giveUp)
 	}()
 	w.useSpare(w.log)
-	switch err := w.connect(connecting); {
+	switch err := w.connectTo(connecting, w.server); {
 	case err != nil && ended.Load():
 		w.log.Error("the mount ends", "dir", w.Dir, "err", errUnknownLosses)
 		logLosses(kept[keptClient], w.log.With("dir", w.Dir))
