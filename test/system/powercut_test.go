@@ -55,6 +55,7 @@ var operatorsDay = []string{
 	done
 	varve disk label $ON/var/lib/disk ssd; refused 'in use' varve disk forget $ON:9422/var/lib/disk
 	varve disk drain $ON/var/lib/disk; varve disk undrain $ON/var/lib/disk; varve server drain $ON --wait; varve server undrain $ON
+	refused 'no chunkserver that runs on this host' varve disk remove /var/lib/other
 	varve disk discard-log --all --force | grep 'no disk waits'; refused 'no disk that waits' varve disk discard-log $ON
 	refused 'forget it' varve server drain $OFF`,
 }

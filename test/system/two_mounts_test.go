@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/test/seeds"
 )
 
@@ -32,7 +32,7 @@ func (c *cluster) mountOf(dir string) int {
 	c.t.Helper()
 	for _, pid := range c.Processes(dir) {
 		env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-		if bytes.Contains(env, []byte("VARVE_MOUNT_WORKER=")) && !process.Ended(pid) {
+		if bytes.Contains(env, []byte("VARVE_MOUNT_WORKER=")) && !fuse.Ended(pid) {
 			return pid
 		}
 	}
