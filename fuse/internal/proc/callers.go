@@ -1,0 +1,33 @@
+package proc
+
+import (
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// The inode numbers of the host's namespaces (include/uapi/linux/nsfs.h).
+const (
+	hostPIDs  = 0xeffffffc
+	hostUsers = 0xeffffffd
+)
+
+// SeesCallers reports whether /proc tells this process the system call of every program on the host. If not, it may
+// still tell that of some. A request of a program outside the PID namespace names thread 0.
+var SeesCallers = sync.OnceValue(func() bool { return inNamespace("pid", hostPIDs) && Capable(unix.CAP_SYS_PTRACE) })
+
+// Capable reports whether this process has a capability in the host's user namespace.
+func Capable(capability int) bool {
+	var caps [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0])
+	return err == nil && caps[capability/32].Effective&(1<<(capability%32)) != 0 && inNamespace("user", hostUsers)
+}
+
+// inNamespace also holds for a kernel without such namespaces.
+func inNamespace(kind string, number uint64) bool {
+	var st unix.Stat_t
+	if unix.Stat("/proc/self/ns/"+kind, &st) != nil {
+		return unix.Stat("/proc/self/ns", &st) == nil
+	}
+	return st.Ino == number
+}
