@@ -168,7 +168,7 @@ func (f *fileSystem) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) (code 
 		return gofuse.EBADF
 	}
 	if in.NodeId == gofuse.FUSE_ROOT_ID && in.FsyncFlags&fsyncData == 0 {
-		return abi.StatusOf(f.syncRoot(ctx, h.dir, in.Pid))
+		return abi.StatusOf(f.syncRoot(ctx, h.dir))
 	}
 	return abi.StatusOf(h.dir.Sync(ctx))
 }

@@ -84,7 +84,7 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	if code != gofuse.OK {
 		return code
 	}
-	f.writeStores(ctx, ino, in.Pid)
+	f.writeStores(ctx, ino)
 	f.dirs.BeginChange(parent)
 	n, err := f.client.Link(ctx, ino, parent, name)
 	cacheable := f.dirs.EndChange(parent)
@@ -151,9 +151,9 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 		return code
 	}
 	exchange := in.Flags&wire.RenameExchange != 0
-	f.writeStoresByName(ctx, from, in.Pid)
+	f.writeStoresByName(ctx, from)
 	if exchange {
-		f.writeStoresByName(ctx, to, in.Pid)
+		f.writeStoresByName(ctx, to)
 	}
 	r := f.notify.BeginRename(f.client, from, to, exchange)
 	standIn := isStandIn(&in.InHeader) || state.StandsIn(in.Newdir)

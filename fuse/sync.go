@@ -3,9 +3,6 @@ package fuse
 import (
 	"cmp"
 	"context"
-	"maps"
-	"os"
-	"sync"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -13,9 +10,9 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
-	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 )
 
 // syncing is the state of the calls that sync more than fsync(2) of a file does.
@@ -44,15 +41,15 @@ func (f *fileSystem) SyncFS(h *gofuse.InHeader) (code gofuse.Status) {
 }
 
 // syncRoot is fsync(2) of the mount's root, which stands in for syncfs(2) on kernels that do not pass that on.
-func (f *fileSystem) syncRoot(ctx context.Context, root *client.Dir, thread uint32) error {
+func (f *fileSystem) syncRoot(ctx context.Context, root *client.Dir) error {
 	client.Waits(ctx)
-	f.writePages(ctx, f.mapped(thread))
+	f.eachMappable(ctx, func(h *handle) { f.writeDirty(ctx, h) })
 	return cmp.Or(f.syncAll(ctx, &f.syncing.root), root.Sync(ctx))
 }
 
 func (f *fileSystem) syncAll(ctx context.Context, cursor *client.SyncCursor) error {
-	for _, o := range f.mappable() {
-		o.Settled(ctx)
+	for _, h := range f.mappable() {
+		h.open.Settled(ctx)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -60,49 +57,37 @@ func (f *fileSystem) syncAll(ctx context.Context, cursor *client.SyncCursor) err
 	return f.client.SyncAll(ctx, cursor)
 }
 
-// mapped lists the files that may have dirty pages. Writing those costs a file its page cache, so /proc narrows the
-// list, unless it hides the processes of other users or of the caller's namespace.
-func (f *fileSystem) mapped(thread uint32) map[inode.Ino]*cache.Inode {
-	visible := thread != 0 && os.Geteuid() == 0
-	mapped := sync.OnceValue(func() map[uint64]bool { return proc.MappedForWriting(f.store.Mount.Connection) })
-	files := f.mappable()
-	maps.DeleteFunc(files, func(ino inode.Ino, o *cache.Inode) bool {
-		pages, _ := o.Unwritten()
-		return !pages || visible && !mapped()[uint64(ino)]
-	})
-	return files
+// writeDirty hands what programs have stored into mappings of a file to the client. The pages stay cached.
+func (f *fileSystem) writeDirty(ctx context.Context, h *handle) {
+	if h.open.MayBeDirty() {
+		client.Waits(ctx)
+		if err := f.notify.WriteDirty(h.open); err != nil {
+			h.Fail(status.Errorf(status.IO, "changed pages of a mapping were not written: %v", err))
+		}
+	}
+	h.open.Stored(ctx)
 }
 
-// writeStores hands what a thread's process has stored into its mappings of a file to the client: for the next holder of
-// its lock, or ahead of a new name. The kernel writes such pages only when it drops them, and does not say whether a file
-// is mapped.
-func (f *fileSystem) writeStores(ctx context.Context, ino inode.Ino, thread uint32) {
+// writeStores is writeDirty ahead of a new name. The kernel holds the file's lock for that, so the pages are dropped.
+func (f *fileSystem) writeStores(ctx context.Context, ino inode.Ino) {
 	o := f.inodes.Get(ino)
 	if o == nil {
 		return
 	}
-	if o.MayBeMapped() {
+	if o.MayBeDirty() {
 		client.Waits(ctx)
-		mappings, err := proc.Mappings(thread, f.store.Mount.Connection)
-		if err != nil { // as in another namespace of processes
-			f.notify.Pages(o, cache.WholeInode)
-		}
-		for _, m := range mappings {
-			if m.Ino == uint64(ino) {
-				f.notify.Pages(o, cache.Span{Off: m.Off, End: m.End})
-			}
-		}
+		f.notify.Pages(o, cache.WholeInode)
 	}
-	o.Stored(context.WithoutCancel(ctx)) // an interrupted SETLKW gives the lock up all the same
+	o.Stored(context.WithoutCancel(ctx))
 }
 
 // writeStoresByName is writeStores for a file that is about to be renamed.
-func (f *fileSystem) writeStoresByName(ctx context.Context, name state.EntryName, thread uint32) {
+func (f *fileSystem) writeStoresByName(ctx context.Context, name state.EntryName) {
 	if f.open.mappable.Load() == 0 {
 		return
 	}
 	if n, err := f.client.Lookup(ctx, name.Dir, name.Name); err == nil { // else the rename fails, too
-		f.writeStores(ctx, n.Attr.Ino, thread)
+		f.writeStores(ctx, n.Attr.Ino)
 	}
 }
 

@@ -103,18 +103,19 @@ func (s *Server) Abort() error {
 // mappedPatience is how long Abort waits for the pages of mappings, unless a limit of the credential holds them back.
 const mappedPatience = 10 * time.Second
 
-// mappable lists the open files whose pages programs may have changed in memory.
-func (f *fileSystem) mappable() map[inode.Ino]*cache.Inode {
-	files := map[inode.Ino]*cache.Inode{}
+// mappable has a handle of each open file whose pages programs may have changed in memory.
+func (f *fileSystem) mappable() map[inode.Ino]*handle {
+	files := map[inode.Ino]*handle{}
 	for _, h := range f.open.all() {
 		if !h.Dir && h.mappable() {
-			files[h.Ino] = h.open
+			files[h.Ino] = h
 		}
 	}
 	return files
 }
 
-// writeMapped is writePages for all those files.
+// writeMapped has the kernel drop the pages of those files, before which it writes the changed ones. That needs no path
+// to the mount.
 func (s *Server) writeMapped() {
 	ctx, stop := context.WithTimeout(s.fs.ctx, mappedPatience)
 	defer stop()
@@ -129,24 +130,23 @@ func (s *Server) writeMapped() {
 	meminfo, _ := os.ReadFile("/proc/meminfo")
 	ctx, cancel := context.WithTimeout(ctx, mappedLongest(string(meminfo)))
 	defer cancel()
-	s.fs.writePages(ctx, s.fs.mappable())
+	s.fs.eachMappable(ctx, func(h *handle) { <-s.fs.notify.Drop(h.open, cache.WholeInode).Done })
 }
 
-// writePages has the kernel drop the pages of files, before which it writes the changed ones. Unlike syncfs(2) that
-// needs no path to the mount.
-func (f *fileSystem) writePages(ctx context.Context, files map[inode.Ino]*cache.Inode) {
+// eachMappable calls write for those files, and returns when the client has their pages, or ctx ends.
+func (f *fileSystem) eachMappable(ctx context.Context, write func(*handle)) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var all sync.WaitGroup
-	threads := make(chan struct{}, 64) // each drop may keep one
-	for _, o := range files {
+	threads := make(chan struct{}, 64) // each call may keep one
+	for _, h := range f.mappable() {
 		all.Go(func() {
 			threads <- struct{}{}
 			if ctx.Err() == nil {
-				<-f.notify.Drop(o, cache.WholeInode).Done
+				write(h)
 			}
 			<-threads
-			o.Settled(ctx)
+			h.open.Settled(ctx)
 		})
 	}
 	go func() {
@@ -157,11 +157,11 @@ func (f *fileSystem) writePages(ctx context.Context, files map[inode.Ino]*cache.
 }
 
 // findUnwritten runs when the connection has ended. The kernel says neither which files are mapped nor which pages are
-// dirty, so a file counts if it has pages, and a process that /proc shows can change them.
+// dirty, so a file counts if it has pages, and a process that /proc shows has mapped it shared.
 func (s *Server) findUnwritten() {
-	mapped := sync.OnceValue(func() map[uint64]bool { return proc.MappedForWriting(s.fs.store.Mount.Connection) })
-	for ino, o := range s.fs.mappable() {
-		if pages, postponed := o.Unwritten(); postponed || pages && mapped()[uint64(ino)] {
+	mapped := sync.OnceValue(func() map[uint64]bool { return proc.MappedShared(s.fs.store.Mount.Connection) })
+	for ino, h := range s.fs.mappable() {
+		if pages, postponed := h.open.Unwritten(); postponed || pages && mapped()[uint64(ino)] {
 			s.unwritten = append(s.unwritten, ino)
 		}
 	}

@@ -11,7 +11,7 @@ var beliefMutations = []aimed{
 	{mutation{"belief-rollback-races", "their rollback cuts off an append of the same moment", "fuse/rollback.go",
 		"set.Valid&^wire.SetSize | ", "set.Valid | "}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
 	{mutation{"belief-rename-mapped", "a rename overtakes stores into a mapping", "fuse/ops_names.go",
-		"	f.writeStoresByName(ctx, from, in.Pid)\n", ""}, onMounts("^TestNameFollowsMappedStores$")},
+		"	f.writeStoresByName(ctx, from)\n", ""}, onMounts("^TestNameFollowsMappedStores$")},
 	{mutation{"belief-rights", "the kernel's old mode and owner grant access", "fuse/internal/rights/recheck.go",
 		"	if refusal == nil {", "	if true {"}, onMounts("^TestCurrentRights$")},
 	{mutation{"belief-rights-inherited", "a successor trusts the mode that the kernel has from before", "fuse/internal/rights/copies.go",

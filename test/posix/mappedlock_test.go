@@ -21,7 +21,8 @@ func setRecord(kind int16, start, length int64) func(*os.File) error {
 	return func(f *os.File) error { return fcntl(f, unix.F_SETLK, record(kind, start, length)) }
 }
 
-// What a program has stored into a mapping is on the other mount when it has given up its write lock.
+// What a program has stored into a mapping is on the other mount when it has given up its write lock, also if the mapping
+// is read-only by then.
 func testMappedUnderLock(t *testing.T, p pair) {
 	setFlock := func(how int) func(*os.File) error { return func(f *os.File) error { return flock(f, how) } }
 	closeAnother := func(f *os.File) error { return open(t, f.Name(), os.O_RDONLY).Close() }
@@ -44,6 +45,7 @@ func testMappedUnderLock(t *testing.T, p pair) {
 			f := files[turn%2]
 			must(t, way.take(f))
 			counters[turn%2][0]++
+			must(t, unix.Mprotect(counters[turn%2], []int{unix.PROT_READ | unix.PROT_WRITE, unix.PROT_READ}[turn/2]))
 			must(t, way.give(f))
 			want(t, name+": the counter on the other mount", counters[1-turn%2][0], turn+1)
 			must(t, flock(f, unix.LOCK_UN))
@@ -52,13 +54,14 @@ func testMappedUnderLock(t *testing.T, p pair) {
 	}
 }
 
-// An unlock drops no page if the file is mapped only for reading, as by SQLite, or was locked only for reading.
+// An unlock drops no page.
 func testUnlockKeepsPages(t *testing.T, p pair) {
 	for name, way := range map[string]struct {
 		protection int
 		lock       int16
 	}{
 		"read-only mapping": {unix.PROT_READ, unix.F_WRLCK},
+		"write lock":        {unix.PROT_READ | unix.PROT_WRITE, unix.F_WRLCK},
 		"read lock":         {unix.PROT_READ | unix.PROT_WRITE, unix.F_RDLCK},
 	} {
 		a, _ := p.at(name)

@@ -36,6 +36,7 @@ func TestSyncWithoutFsyncOfTheFile(t *testing.T) {
 		must(t, err)
 	}
 	copy(page, "text")
+	must(t, unix.Mprotect(page, unix.PROT_READ))
 	_, err = unix.Write(openRaw(m, "open", unix.O_WRONLY), []byte("text"))
 	must(t, err)
 	write(t, m.Dir+"/closed", "text")
@@ -72,6 +73,7 @@ func TestNameFollowsMappedStores(t *testing.T) {
 		t.Cleanup(func() { must(t, unix.Munmap(page)) })
 		must(t, f.Close())
 		copy(page, "text")
+		must(t, unix.Mprotect(page, unix.PROT_READ))
 		must(t, publish(path+".tmp", path))
 	}
 	m.Kill()

@@ -37,6 +37,7 @@ type OwnCall struct {
 type ownCalls struct {
 	mu       sync.RWMutex
 	byThread map[uint32]*OwnCall
+	closing  atomic.Int32 // calls of WriteDirty
 	warned   sync.Once
 }
 
@@ -47,11 +48,11 @@ func (n *Invalidator) OwnCall(thread uint32) *OwnCall {
 	return n.own.byThread[thread]
 }
 
-// Calling says whether an OwnCall is under way.
+// Calling says whether the mount is in a system call on one of its files.
 func (n *Invalidator) Calling() bool {
 	n.own.mu.RLock()
 	defer n.own.mu.RUnlock()
-	return len(n.own.byThread) > 0
+	return len(n.own.byThread) > 0 || n.own.closing.Load() > 0
 }
 
 func (t *ownCalls) set(thread uint32, c *OwnCall) {
@@ -137,13 +138,19 @@ func (o *Inode) AwaitOwnCalls(ctx context.Context, fh uint64, begun func()) {
 	}
 }
 
+// find opens a file with O_PATH. Its thread must be among the ownCalls.
+func (n *Invalidator) find(o *Inode, threads []uint32) (self.File, error) {
+	store := n.Inodes.Store
+	return self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.Open(n.nodes.Node(o.ino), threads)
+}
+
 func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	o, store, thread := c.o, n.Inodes.Store, uint32(unix.Gettid())
+	o, thread := c.o, uint32(unix.Gettid())
 	n.own.set(thread, c)
 	defer n.own.set(thread, nil)
-	file, err := self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.Open(n.nodes.Node(o.ino), threads)
+	file, err := n.find(o, threads)
 	if err != nil {
 		o.withoutRaise(func() { o.unreachable = time.Now() })
 		n.own.warned.Do(func() {

@@ -106,8 +106,15 @@ func (f File) GetAttr() error {
 // SetAttr makes the kernel send a SETATTR. It names the access time, which does no harm if a successor carries it out.
 func (f File) SetAttr() error {
 	times := []unix.Timespec{{Nsec: unix.UTIME_NOW}, {Nsec: unix.UTIME_OMIT}}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", f), times, 0)
+	return unix.UtimesNanoAt(unix.AT_FDCWD, f.path(), times, 0)
 }
+
+// Reopen opens it for reading. It does not wait for the holder of a lease.
+func (f File) Reopen() (fd int, err error) {
+	return unix.Open(f.path(), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+}
+
+func (f File) path() string { return fmt.Sprintf("/proc/self/fd/%d", f) }
 
 // Close closes it.
 func (f File) Close() { _ = unix.Close(int(f)) }
