@@ -22,6 +22,7 @@ type Config struct {
 	Host     string   // name of this host, for status
 	Mount    string   // mount point, for status
 	Version  string   // of the program, for status
+	Mode     string   // the slower modes of the mount, for status
 	ReadOnly bool     // refuse every change here, before it is sent
 
 	// KeyFile names the file of the cluster key, in place of Key. With it the client follows a change of the key.

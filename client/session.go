@@ -16,6 +16,7 @@ func (c *Client) sessionConfig() session.Config {
 	cfg := session.Config{
 		Masters: c.cfg.Masters, Host: c.cfg.Host, Mount: c.cfg.Mount, Path: c.cfg.Path, Timeout: c.cfg.Timeout,
 		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, Paths: masterPaths{c.servers.Health()}, LocksLost: c.locksLost,
+		Mode: c.cfg.Mode,
 		Rule: sessionOwner{c}.Rule, Opened: c.opened, State: c.state, Summarizer: sessionOwner{c}, InUse: sessionOwner{c}.inUse,
 	}
 	if c.identity != nil {

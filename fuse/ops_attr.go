@@ -54,8 +54,8 @@ func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRea
 			}
 		}
 		if fresh {
-			f.refreshRights(ctx, h, &n.Attr)
-			return n, q.Answer(f.attrTTL(&n)), nil
+			err = f.refreshRights(ctx, h, &n.Attr)
+			return n, q.Answer(f.attrTTL(&n)), err
 		}
 	}
 }

@@ -169,7 +169,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 func (f *fileSystem) writeThrough(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte) (uint32, gofuse.Status) {
 	all := cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}
 	bypass := isDirect(in)
-	h.open.BeginChange(in.Pid, bypass)
+	h.open.BeginChange(bypass)
 	var io *cache.PageIO
 	if !bypass {
 		io = h.open.BeginWrite(all, false)
@@ -252,7 +252,7 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 		return 0, abi.StatusOf(err)
 	}
 	off := int64(in.OffOut)
-	to.open.BeginChange(in.Pid, true) // the kernel drops its pages only after the answer, and a read may raise the size first
+	to.open.BeginChange(true) // the kernel drops its pages only after the answer, and a read may raise the size first
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, off, int64(min(in.Len, copyMost)))
 	f.endChange(ctx, to, isize.Change{Off: off, End: off + n, At: off, Bypass: true})
 	f.wroteBesideTrash(ctx, to.open)
@@ -284,7 +284,7 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 		return abi.StatusOf(err)
 	}
 	extends := in.Mode&client.AllocKeepSize == 0
-	h.open.BeginChange(in.Pid, false)
+	h.open.BeginChange(false)
 	code = abi.StatusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
 	var change isize.Change
 	if end := int64(in.Offset + in.Length); code == gofuse.OK && extends { // to the size it is a write of the last byte

@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/isize"
+	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -91,7 +92,7 @@ const lately = time.Minute
 // opened puts an open file into the table and tells the kernel how to treat it.
 //
 // Before Linux 6.6 a handle that goes around the page cache allows no shared mapping. There one that is open for reading
-// does so only if the user has asked for it; otherwise O_DIRECT is the kernel's business.
+// does so only if the user has asked for it, or would get wrong bytes; otherwise O_DIRECT is the kernel's business.
 func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofuse.InHeader, flags uint32, out *gofuse.OpenOut) *handle {
 	file.OpenedBy(in.Pid)
 	h := f.newHandle(state.Handle{Ino: file.Ino(), File: file.Key(), Request: in.Unique, Flags: flags})
@@ -103,6 +104,9 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 	a, grew, shrank := client.KnownAttr(file, within)
 	mayBypass, inTrash := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY, state.InTrash(in.NodeId)
 	h.Direct = f.direct || a.Extra&inode.NoDataCache != 0 || inTrash && mayBypass
+	if !self.OpensHandles() && !h.Ino.ReadOnly() { // nothing can lower the kernel's size, up to which it would read zeros
+		h.Direct = h.Direct || mayBypass || shrank && !h.writable()
+	}
 	first, keep := h.open.Add(&h.Handle, &cache.Opening{
 		Attr: f.shown(in, &a), Thread: in.Pid, Grew: grew, Shrank: shrank, BesideWriter: file.BesideWriter(),
 		Fresh: file.KeepCache(), MayBypass: mayBypass,

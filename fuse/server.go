@@ -236,6 +236,7 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 // start runs the request loops.
 func (s *Server) start() {
 	s.fs.conn = s.conn
+	logMode(s.log, s.dir)
 	served := make(chan struct{})
 	go func() {
 		defer close(served)

@@ -49,6 +49,7 @@ type session struct {
 	mount    string
 	path     string
 	readOnly bool
+	mode     string    // see wire.SessionOpen
 	root     inode.Ino // 0: not resolved yet
 
 	rootLogged bool // see recordRoot
@@ -137,6 +138,7 @@ func (l *loop) sessionOpen(q *request, m *wire.SessionOpen) {
 		info, _ := l.st.Session(res.Session)
 		s := l.newSession(info)
 		s.root = cmp.Or(s.root, root)
+		s.mode = m.Mode
 		l.attach(s, q)
 		forked := s.takeTimeline(l, m)
 		kept := l.confirm(s, m, false, false)
@@ -199,7 +201,7 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		return
 	}
 	s.followRoot(l)
-	s.try, s.readOnly = m.Try, m.ReadOnly || k != nil && k.Rule.ReadOnly
+	s.try, s.mode, s.readOnly = m.Try, m.Mode, m.ReadOnly || k != nil && k.Rule.ReadOnly
 	if s.root == 0 {
 		if s.root, err = l.walkDir(nil, m.Path); err != nil {
 			l.refuse(q, err)

@@ -171,7 +171,7 @@ func (l *loop) observeClasses() (list []report.Class) {
 func (s *session) observe(now time.Time, held *grants.Manager, table state.Credentials) report.Mount {
 	m := report.Mount{ID: s.id, IP: hostOf(s.addr).String(), ClockAhead: int64(s.ahead), MountStatus: wire.MountStatus{
 		Session: strconv.FormatUint(s.id, 10), Host: s.host, Addr: s.addr, Version: s.version, State: "lost",
-		Mount: s.mount, Path: s.path, ReadOnly: s.readOnly, Credential: s.credential(),
+		Mount: s.mount, Path: s.path, ReadOnly: s.readOnly, Credential: s.credential(), Mode: s.mode,
 		Open: held.CountOpened(s.id), Rights: held.LenOf(s.id), Seen: now.Sub(s.seen).Seconds(), Ops: s.ops,
 	}}
 	if k := table.Named(s.credential()); k != nil && k.Export != nil {

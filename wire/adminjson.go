@@ -321,6 +321,8 @@ type MountStatus struct {
 
 	Credential string `json:"credential,omitempty"` // its name, or ByExports; none: the mount has the cluster key
 	Export     uint32 `json:"export,omitempty"`     // with ByExports: the number of its line
+
+	Mode string `json:"mode,omitempty"` // the slower modes in which it runs, with commas between them
 }
 
 // SpaceStatus sums up the servers that are up.

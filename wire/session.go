@@ -41,6 +41,8 @@ type SessionOpen struct {
 	// Finish says that the mount is dead, and that the next one only replays its changes and ends the session. With the
 	// feature Release7.
 	Finish bool
+	// Mode names the slower modes of the mount, for status. With the feature Release7.
+	Mode string
 }
 
 // MaxHeldLocks is how many locks a SessionOpen or its reply has room for, beside the rest.
@@ -110,6 +112,7 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 	}
 	if has(c, Release7) {
 		c.Bool(&m.Finish)
+		c.Str(&m.Mode, maxText)
 	}
 }
 

@@ -34,6 +34,7 @@ type Config struct {
 	Masters []string         // host:port of each master's client port
 	Host    string           // name of this host, for status
 	Mount   string           // mount point, for status
+	Mode    string           // see wire.SessionOpen
 	Path    string           // directory of the file system that is the root
 	Timeout time.Duration    // of one call; 0 waits for ever
 	Link    link.Config      // of connections to masters; with Log and Metrics
@@ -470,6 +471,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn, epoch uint64) err
 	}
 	open := s.core.Open()
 	open.Host, open.Mount, open.Path, open.Locks = s.cfg.Host, s.cfg.Mount, s.cfg.Path, locks
+	open.Mode = s.cfg.Mode
 	if s.cfg.Summarizer != nil && s.core.Summarizes(epoch, conn.Features()) {
 		s.cfg.Summarizer.Summarize(open)
 	} else {

@@ -89,7 +89,7 @@ func testStatsBesideAppender(t *testing.T, p pair) {
 
 func testRewrittenWhileRead(t *testing.T, p pair) {
 	here, there := p.at("f")
-	write(t, here, "")
+	write(t, there, "")
 	reader := func(size int) func() error {
 		f, buf := open(t, here, os.O_RDONLY), make([]byte, size)
 		return func() error {

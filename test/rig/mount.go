@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
+	"runtime"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse"
@@ -16,9 +20,25 @@ type mountRole struct {
 	Dir, Master, Name string
 }
 
+// dropCapabilities starts the program anew if it has one of Lacks: each thread has its own.
+func (r *mountRole) dropCapabilities() (err error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	again := false
+	for _, c := range r.Lacks {
+		if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, c, 0, 0, 0); has == 1 {
+			again, err = true, errors.Join(err, unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0))
+		}
+	}
+	if err != nil || !again {
+		return err
+	}
+	return unix.Exec(os.Args[0], os.Args, os.Environ())
+}
+
 func (r *mountRole) Run(life context.Context, log *slog.Logger, ready func()) error {
 	opts, err := fuse.ParseOptions(r.Options)
-	if err != nil {
+	if err = errors.Join(err, r.dropCapabilities()); err != nil {
 		return err
 	}
 	if err := fuse.CleanStale(r.Dir); err != nil {
@@ -37,6 +57,7 @@ func (r *mountRole) Run(life context.Context, log *slog.Logger, ready func()) er
 	}
 	c, err := client.Connect(ctx, client.Config{
 		Masters: []string{r.Master}, Key: key, Credential: r.Credential, Path: r.Path, Host: r.Name, Mount: r.Dir,
+		Mode:     fuse.Mode(),
 		ReadOnly: opts.ReadOnly, NoShort: opts.NoShort, Atime: opts.Atime, NoDirAtime: opts.NoDirAtime, Notify: notify, Log: log, Timeout: r.Timeout, Intents: intents,
 	})
 	if err != nil {

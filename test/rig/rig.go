@@ -61,10 +61,11 @@ type MountOptions struct {
 	Options string        // as behind -o
 	Timeout time.Duration // of a request; 0 waits for ever
 
-	Credential string // a file of AddCredential, in place of the cluster key
-	Program    string // of Varve, to serve the mount with a parent and a worker
-	OwnPIDs    bool   // without a Program: in a PID namespace, from which it sees no caller
-	Forced     bool   // Stop takes the mount away from the programs that use it
+	Credential string    // a file of AddCredential, in place of the cluster key
+	Program    string    // of Varve, to serve the mount with a parent and a worker
+	OwnPIDs    bool      // without a Program: in a PID namespace, from which it sees no caller
+	Lacks      []uintptr // without a Program: capabilities that its process does not have
+	Forced     bool      // Stop takes the mount away from the programs that use it
 }
 
 // MountWith mounts.

@@ -1,8 +1,6 @@
 package cache
 
 import (
-	"time"
-
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -76,10 +74,9 @@ func (o *Inode) Add(h *state.Handle, open *Opening) (first, keep bool) {
 			o.size.Disturb()
 		}
 	}
-	if o.threads.writer = open.Thread; !h.Direct && h.Flags&unix.O_ACCMODE != unix.O_WRONLY {
-		o.threads.reads(open.Thread)
+	if !h.Direct && h.Flags&unix.O_ACCMODE != unix.O_WRONLY {
+		o.readers.add(open.Thread)
 	}
-	o.unreachable = time.Time{}
 	o.count(h, 1)
 	return first, keep
 }

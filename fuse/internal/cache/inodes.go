@@ -3,7 +3,6 @@ package cache
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
@@ -39,17 +38,16 @@ type Inode struct {
 
 	raising sync.RWMutex // read-locked during an isize.Raise
 
-	mu          sync.Mutex
-	handles     handles
-	threads     threads
-	grants      grants
-	pages       pages
-	size        isize.State
-	calls       []*OwnCall // under way
-	refresh     *OwnCall   // that has not loaded its attributes yet
-	unreachable time.Time  // when an OwnCall has last failed to open it
-	late        late
-	saved       savedInode
+	mu      sync.Mutex
+	handles handles
+	readers readers
+	grants  grants
+	pages   pages
+	size    isize.State
+	calls   []*OwnCall // under way
+	refresh *OwnCall   // that has not loaded its attributes yet
+	late    late
+	saved   savedInode
 
 	running notify.Notice // an invalidation of the whole inode that is in work; done is nil: none is
 	waiting notify.Notice // the next one, not begun; likewise

@@ -38,7 +38,7 @@ func (n *Invalidator) openForReading(o *Inode) (fd int, err error) {
 	defer runtime.UnlockOSThread()
 	thread := uint32(unix.Gettid())
 	n.own.set(thread, new(OwnCall))
-	file, err := n.find(o, nil)
+	file, err := n.find(o)
 	if n.own.set(thread, nil); err != nil {
 		return 0, err
 	}

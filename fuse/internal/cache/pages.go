@@ -123,7 +123,7 @@ func (o *Inode) BeginRead(s Span, in *gofuse.ReadIn, waits func()) *PageIO {
 	io := &PageIO{Span: s, open: o, asker: in.InHeader, fh: in.Fh, done: make(chan struct{})}
 	o.mu.Lock()
 	io.size = o.size.Ask(isize.Read, in.Pid)
-	o.threads.reads(in.Pid)
+	o.readers.add(in.Pid)
 	o.pages.used = true
 	o.grants.grant(&o.grants.pages)
 	o.pages.reads = append(o.pages.reads, io)

@@ -23,22 +23,20 @@ const (
 	graceTime = 50 * time.Microsecond
 )
 
-// threads are those that have last used an inode. Guarded by Inode.mu.
-type threads struct {
-	readers []uint32 // have opened or read it through the page cache; the latest is last
-	writer  uint32   // has opened or changed it
-}
+// readers are the threads that have opened or read an inode through the page cache; the latest is last. Guarded by
+// Inode.mu.
+type readers []uint32
 
-func (t *threads) reads(thread uint32) {
-	switch i := slices.Index(t.readers, thread); {
+func (r *readers) add(thread uint32) {
+	switch i := slices.Index(*r, thread); {
 	case thread == 0: // of another namespace of processes
 		return
 	case i >= 0:
-		t.readers = slices.Delete(t.readers, i, i+1)
-	case len(t.readers) == readersKept:
-		t.readers = slices.Delete(t.readers, 0, 1)
+		*r = slices.Delete(*r, i, i+1)
+	case len(*r) == readersKept:
+		*r = slices.Delete(*r, 0, 1)
 	}
-	t.readers = append(t.readers, thread)
+	*r = append(*r, thread)
 }
 
 // ForRead notes that the asker is about to read.
@@ -48,7 +46,7 @@ func (q *Question) ForRead() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		if o.handles.readers > 0 {
-			o.threads.reads(q.Asker.Pid)
+			o.readers.add(q.Asker.Pid)
 		}
 	}
 }
@@ -61,7 +59,7 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 		o.mu.Unlock()
 		return
 	}
-	readers := slices.DeleteFunc(slices.Clone(o.threads.readers), func(t uint32) bool { return t == asker })
+	readers := slices.DeleteFunc(slices.Clone(o.readers), func(t uint32) bool { return t == asker })
 	o.mu.Unlock()
 	since := map[uint32]time.Duration{}
 	var ended []uint32
@@ -84,7 +82,7 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 	})
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.threads.readers = slices.DeleteFunc(o.threads.readers, func(t uint32) bool { return slices.Contains(ended, t) })
+	o.readers = slices.DeleteFunc(o.readers, func(t uint32) bool { return slices.Contains(ended, t) })
 	if o.pages.pending == 0 { // else a drop can take the page at any time
 		o.size.Drained(dropped)
 	}

@@ -2,7 +2,6 @@ package cache
 
 import (
 	"context"
-	"errors"
 	"runtime"
 	"slices"
 	"sync"
@@ -30,7 +29,8 @@ type OwnCall struct {
 	answered atomic.Pointer[isize.Request]
 	file     *self.File // nil: not open. Guarded by Inode.mu
 	done     chan struct{}
-	err      error // set before done is closed
+	err      error        // set before done is closed
+	left     isize.Access // what the kernel has after a Revalidate; likewise
 }
 
 // ownCalls are those under way, by thread.
@@ -82,8 +82,6 @@ func (c *OwnCall) seal() {
 // Answered notes that Prepare has succeeded.
 func (c *OwnCall) Answered(q *Question) { c.answered.Store(&q.size) }
 
-var errUnreachable = errors.New("the file could not be opened a moment ago")
-
 // startCall begins a call, or joins a Refresh that has not loaded anything yet.
 func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeader) *OwnCall {
 	o = n.Inodes.Open(o.ino) // the call may outlast the last handle
@@ -94,20 +92,16 @@ func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeade
 		return c
 	}
 	defer o.mu.Unlock()
-	futile := time.Since(o.unreachable) < time.Second
 	c := &OwnCall{kind: kind, Asker: *asker, o: o, done: make(chan struct{})}
 	if kind == isize.SetAttr {
 		o.refresh = c
 	}
 	o.calls = append(o.calls, c)
-	threads := append([]uint32{asker.Pid, o.threads.writer}, o.threads.readers...)
 	n.background.Add(1)
 	go func() {
 		defer n.background.Add(-1)
 		defer n.Inodes.Close(o)
-		if c.err = errUnreachable; !futile {
-			c.err = n.call(c, threads)
-		}
+		c.err = n.call(c)
 		c.seal()
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -139,23 +133,24 @@ func (o *Inode) AwaitOwnCalls(ctx context.Context, fh uint64, begun func()) {
 }
 
 // find opens a file with O_PATH. Its thread must be among the ownCalls.
-func (n *Invalidator) find(o *Inode, threads []uint32) (self.File, error) {
+func (n *Invalidator) find(o *Inode) (self.File, error) {
 	store := n.Inodes.Store
-	return self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.Open(n.nodes.Node(o.ino), threads)
+	return self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.Open(n.nodes.Node(o.ino))
 }
 
-func (n *Invalidator) call(c *OwnCall, threads []uint32) error {
+func (n *Invalidator) call(c *OwnCall) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	o, thread := c.o, uint32(unix.Gettid())
 	n.own.set(thread, c)
 	defer n.own.set(thread, nil)
-	file, err := n.find(o, threads)
+	file, err := n.find(o)
 	if err != nil {
-		o.withoutRaise(func() { o.unreachable = time.Now() })
-		n.own.warned.Do(func() {
-			n.log.Info("cannot open a file of this mount, to correct its size in the kernel", "inode", o.ino, "err", err)
-		})
+		if self.OpensHandles() { // else the mount has logged its mode
+			n.own.warned.Do(func() {
+				n.log.Warn("cannot open a file of this mount, to correct its size in the kernel", "inode", o.ino, "err", err)
+			})
+		}
 		return err
 	}
 	defer file.Close()
@@ -173,8 +168,9 @@ func (n *Invalidator) revalidate(c *OwnCall, file self.File) error {
 	o := c.o
 	before := c.measure().Size
 	err := file.GetAttr()
-	if after := c.measure().Size; c.answered.Load() != nil {
-		if after < before || o.sizeNow().Outgrown() {
+	after := c.measure()
+	if c.left = after.Access; c.answered.Load() != nil {
+		if after.Size < before || o.sizeNow().Outgrown() {
 			n.dropCached(context.Background(), o, WholeInode)
 		}
 		o.withoutRaise(func() { o.size.Revalidated(c.answered.Load()) })
@@ -215,11 +211,21 @@ func (c *OwnCall) busy() bool {
 // blocked says whether it waits for the inode's lock.
 func (c *OwnCall) blocked() bool { return !c.sealed.Load() && !c.busy() && !c.sealed.Load() }
 
-// Refresh makes the kernel take the attributes of a file, which need not be open, unless the asker holds its lock.
+// Refresh makes the kernel take the attributes of a file, which need not be open, unless the asker holds its lock. Where
+// the mount may not set the file's times, it revalidates until the kernel has the mode and owner.
 func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofuse.InHeader) {
-	o := n.Inodes.Open(attr.Ino)
+	o, a := n.Inodes.Open(attr.Ino), attrOf(attr)
 	defer n.Inodes.Close(o)
-	_ = n.refreshFor(ctx, &Question{Asker: asker, o: o}, attrOf(attr)) // the request meets the end of ctx, too
+	q := &Question{Asker: asker, o: o}
+	if n.refreshFor(ctx, q, a) != nil || q.queued != nil || q.size.IsReady() { // the request meets the end of ctx, too
+		return
+	}
+	for range isize.Attempts {
+		c := n.startCall(o, isize.Revalidation, asker)
+		if pollUntil(ctx, c.done, c.over) != nil || c.err != nil || c.left == a.Access {
+			return
+		}
+	}
 }
 
 // refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold

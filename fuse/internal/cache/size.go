@@ -188,10 +188,9 @@ func (n *Invalidator) PrepareRead(ctx context.Context, io *PageIO, bytes int) (f
 }
 
 // BeginChange precedes a write, a copy or a fallocate. EndChange must follow.
-func (o *Inode) BeginChange(thread uint32, bypass bool) {
+func (o *Inode) BeginChange(bypass bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.threads.writer = thread
 	o.size.Begin(bypass)
 }
 

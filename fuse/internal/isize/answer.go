@@ -31,8 +31,8 @@ const (
 	Read                     // it fills pages
 )
 
-// attempts is how often a request reloads before it turns to Refresh, and how often it revalidates.
-const attempts = 3
+// Attempts is how often a request reloads before it turns to Refresh, and how often it revalidates.
+const Attempts = 3
 
 // Request is the state of one request.
 type Request struct {
@@ -57,6 +57,9 @@ func (r *Request) first(step Step) bool {
 // Lower has done what it can.
 func (r *Request) Ready() { r.ready = true }
 
+// IsReady says whether it has.
+func (r *Request) IsReady() bool { return r.ready }
+
 // Ask begins a request, before its attributes or bytes are loaded.
 func (s *State) Ask(kind Kind, thread uint32) Request {
 	switch {
@@ -74,7 +77,7 @@ func (s *State) Reloading(r *Request) {
 }
 
 func (s *State) reload(r *Request) Step {
-	r.reloads = min(r.reloads+1, attempts)
+	r.reloads = min(r.reloads+1, Attempts)
 	s.Reloading(r)
 	return Reload
 }
@@ -91,13 +94,13 @@ func (s *State) Attrs(r *Request, a Attr) Step {
 	switch overtaken := s.overtaken(r, a.Size); {
 	case r.ready:
 		return Answer
-	case overtaken && stat && r.reloads == attempts && r.first(Refresh):
+	case overtaken && stat && r.reloads == Attempts && r.first(Refresh):
 		return Refresh
 	case overtaken:
 		return s.reload(r)
 	case stat && (outdated || needsLock) && r.first(Refresh):
 		return Refresh
-	case stat && outdated && r.revalidations < attempts:
+	case stat && outdated && r.revalidations < Attempts:
 		r.revalidations++
 		return Revalidate
 	case a.Size > s.low:

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -25,29 +25,31 @@ type File int
 
 var errCovered = errors.New("the mount is no longer at its mount point")
 
-// Open finds a node that programs have open: by its file handle, which needs CAP_DAC_READ_SEARCH, or else among the
-// descriptors of these threads.
-func (m Mount) Open(node uint64, threads []uint32) (File, error) {
-	f, err := m.byHandle(node)
-	if err == nil {
-		return f, nil
-	}
-	for _, thread := range threads {
-		if f, ok := m.ofThread(node, thread); ok {
-			return f, nil
-		}
-	}
-	return 0, err
-}
+const handleType = 0x81 // FILEID_INO64_GEN
 
-func (m Mount) byHandle(node uint64) (File, error) {
-	const handleType = 0x81                                     // FILEID_INO64_GEN
+// OpensHandles reports whether this process may use open_by_handle_at(2), without which Open fails. That takes
+// CAP_DAC_READ_SEARCH, and a filter of system calls can forbid it.
+var OpensHandles = sync.OnceValue(func() bool {
+	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC) // its file system has no handles
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	_, err = unix.OpenByHandleAt(fd, unix.NewFileHandle(handleType, make([]byte, 12)), unix.O_PATH|unix.O_CLOEXEC)
+	return err == unix.ESTALE
+})
+
+// Open finds a node by its file handle.
+func (m Mount) Open(node uint64) (File, error) {
+	if !OpensHandles() {
+		return 0, unix.EPERM
+	}
 	top, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0) // asks no other file system that is there, nor autofs
 	if err != nil {
 		return 0, err
 	}
 	defer File(top).Close()
-	if _, ok := m.node(top); !ok {
+	if !m.has(top) {
 		return 0, errCovered
 	}
 	root, err := unix.Openat(top, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -63,27 +65,11 @@ func (m Mount) byHandle(node uint64) (File, error) {
 	return File(fd), err
 }
 
-func (m Mount) ofThread(node uint64, thread uint32) (File, bool) {
-	dir := fmt.Sprintf("/proc/%d/fd/", thread)
-	entries, _ := os.ReadDir(dir) // it may have ended
-	for _, e := range entries {
-		fd, err := unix.Open(dir+e.Name(), unix.O_PATH|unix.O_CLOEXEC, 0)
-		if err != nil {
-			continue
-		}
-		if found, ok := m.node(fd); ok && found == node {
-			return File(fd), true
-		}
-		File(fd).Close()
-	}
-	return 0, false
-}
-
-// node returns that of a descriptor, if it is of this mount. No file system has to ask its server for that.
-func (m Mount) node(fd int) (node uint64, ok bool) {
+// has reports whether a descriptor is of this mount. No file system has to ask its server for that.
+func (m Mount) has(fd int) bool {
 	var st unix.Statx_t
-	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
-	return st.Ino, err == nil && st.Dev_major == 0 && st.Dev_minor == m.Connection
+	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, 0, &st)
+	return err == nil && st.Dev_major == 0 && st.Dev_minor == m.Connection
 }
 
 func (f File) stat(how int) (st unix.Statx_t, err error) {

@@ -174,7 +174,7 @@ func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
 	state := mountedState(m.Mount.State, datadir.MountPoints("").Unmounted, m.log)
 	return client.Config{
 		Masters: masters, Key: m.Key, KeyFile: m.KeyFile, Path: m.Path, Host: host, Mount: m.Dir,
-		Version: m.version, ReadOnly: m.Options.ReadOnly, NoShort: m.Options.NoShort,
+		Version: m.version, Mode: fuse.Mode(), ReadOnly: m.Options.ReadOnly, NoShort: m.Options.NoShort,
 		Atime: m.Options.Atime, NoDirAtime: m.Options.NoDirAtime,
 		Notify: m.notify, Log: m.log, Metrics: m.set,
 		Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},

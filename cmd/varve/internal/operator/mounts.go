@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 
 	"github.com/varvefs/varve/cmd/varve/internal/clients"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
@@ -27,12 +28,19 @@ func printMounts(out io.Writer, st *wire.Status) {
 	if st.Access != nil {
 		fmt.Fprint(w, "\tCREDENTIAL\tADDRESS")
 	}
+	slower := slices.ContainsFunc(st.Mounts, func(m wire.MountStatus) bool { return m.Mode != "" })
+	if slower {
+		fmt.Fprint(w, "\tSLOWER MODE")
+	}
 	for _, m := range st.Mounts {
 		fmt.Fprintf(w, "\n%s\t%s\t%s\t%s\t%d\t%d\t%s", output.Printable(m.Mount), output.Printable(m.Host),
 			output.Printable(m.Path), m.State, m.Open, m.Ops, output.Printable(cmp.Or(m.Version, "-")))
 		if st.Access != nil {
 			ip, _, _ := net.SplitHostPort(m.Addr)
 			fmt.Fprintf(w, "\t%s\t%s", comesWith(&m), cmp.Or(ip, "-"))
+		}
+		if slower {
+			fmt.Fprintf(w, "\t%s", output.Printable(cmp.Or(m.Mode, "-")))
 		}
 	}
 	fmt.Fprintln(w)

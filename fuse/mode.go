@@ -1,0 +1,49 @@
+package fuse
+
+import (
+	"log/slog"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/self"
+)
+
+// modes are what a mount does where its process lacks something. Mounting in the manual has their costs.
+var modes = []struct {
+	name, cause, remedy string
+	applies             func() bool
+}{
+	{
+		"direct", "it cannot open its files by handle, so they bypass the page cache",
+		"run it as root with CAP_DAC_READ_SEARCH", func() bool { return !self.OpensHandles() },
+	},
+	{
+		"revalidate", "it cannot set the times of other users' files, so it takes longer to follow their sizes",
+		"give it CAP_FOWNER", func() bool { return self.OpensHandles() && !proc.Capable(unix.CAP_FOWNER) },
+	},
+	{
+		"hidden-callers", "/proc does not show it all programs",
+		"run it in the host's PID namespace with CAP_SYS_PTRACE", func() bool { return !proc.SeesCallers() },
+	},
+}
+
+// Mode names the slower modes in which this process serves mounts, with commas between them; "": none.
+func Mode() string {
+	var names []string
+	for _, m := range modes {
+		if m.applies() {
+			names = append(names, m.name)
+		}
+	}
+	return strings.Join(names, ",")
+}
+
+func logMode(log *slog.Logger, dir string) {
+	for _, m := range modes {
+		if m.applies() {
+			log.Warn("the mount runs in a slower mode", "dir", dir, "mode", m.name, "why", m.cause, "remedy", m.remedy)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package posix_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/rig"
+)
+
+// A mount that lacks capabilities, or is read-only, still has the bytes and modes that another mount has made.
+func TestSlowerModes(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	there := c.Mount(t)
+	for name, way := range map[string]struct {
+		rig.MountOptions
+		mode string
+	}{
+		"direct":     {rig.MountOptions{Lacks: []uintptr{unix.CAP_DAC_READ_SEARCH, unix.CAP_SYS_PTRACE}}, "direct,hidden-callers"},
+		"revalidate": {rig.MountOptions{Lacks: []uintptr{unix.CAP_FOWNER}, OwnPIDs: true}, "revalidate,hidden-callers"},
+		"read-only":  {rig.MountOptions{Options: "ro", OwnPIDs: true}, "hidden-callers"},
+	} {
+		m := c.MountWith(t, way.MountOptions)
+		p := pair{m.Dir + "/" + name, there + "/" + name}
+		must(t, os.Mkdir(p.b, 0o755))
+		t.Run(name+"/Shown", func(t *testing.T) {
+			for mode := range strings.SplitSeq(way.mode, ",") {
+				must(t, m.AwaitLog("mode="+mode))
+			}
+			shown := map[string]string{}
+			for _, s := range c.Status().Mounts {
+				shown[s.Mount] = s.Mode
+			}
+			want(t, "the mode in the status", shown[m.Dir], way.mode)
+		})
+		t.Run(name+"/RewrittenWhileRead", func(t *testing.T) {
+			if name == "direct" {
+				needMappableDirect(t)
+			}
+			testRewrittenWhileRead(t, p)
+		})
+		t.Run(name+"/NewModeOfClosedFile", func(t *testing.T) { testNewModeOfClosedFile(t, p) })
+	}
+}
+
+// Beside a writer on another mount, a revocation overtakes the answer with the new mode.
+func testNewModeOfClosedFile(t *testing.T, p pair) {
+	here, there := p.at("written")
+	keepWriting(t, there)
+	must(t, os.Chown(there, 1001, 1001))
+	read := func() error {
+		fd, err := unix.Open(here, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		return unix.Close(fd)
+	}
+	for range 10 {
+		must(t, os.Chmod(there, 0o600))
+		stat(t, here)
+		wantDenied(t, "an open after chmod 600", as(1000, 1000, read))
+		must(t, os.Chmod(there, 0o644))
+		must(t, as(1000, 1000, read))
+	}
+}
