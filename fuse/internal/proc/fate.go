@@ -16,6 +16,7 @@ const (
 	Exiting             // it ends, and is closing its files
 	Killed              // a fatal signal is pending: it never gets back to its program
 	Dying               // it is Exiting by a signal to its process, and may wait for asynchronous I/O
+	Unseen              // /proc does not show it
 )
 
 // Masks of signals.
@@ -57,12 +58,12 @@ func fateOf(status []byte) Fate {
 	return GoesOn
 }
 
-// FateOfThread asks the kernel; of a thread that cannot be seen nothing is known. Unlike
-// /proc/TID/stat, this can be read while the thread closes files in execve(2), waiting for us.
+// FateOfThread asks the kernel. Unlike /proc/TID/stat, this can be read
+// while the thread closes files in execve(2), waiting for us.
 func FateOfThread(thread uint32) Fate {
 	status, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/status")
 	if err != nil {
-		return GoesOn
+		return Unseen
 	}
 	return fateOf(status)
 }

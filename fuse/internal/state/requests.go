@@ -37,16 +37,20 @@ func (r *Request) Repeatable() bool {
 	if r.Header().Length > RequestSize {
 		return false
 	}
-	switch r.Header().Opcode {
+	op := r.Header().Opcode
+	return !r.Begun() || !Changes(op) && (op != abi.OpOpen || abi.As[gofuse.OpenIn](r.Bytes[:]).Flags&unix.O_TRUNC == 0)
+}
+
+// Changes says whether requests of a kind must not be carried out twice.
+func Changes(opcode uint32) bool {
+	switch opcode {
 	case abi.OpLookup, abi.OpGetAttr, abi.OpStatx, abi.OpReadlink, abi.OpAccess, abi.OpStatFS, abi.OpGetXattr, abi.OpListXattr,
 		abi.OpOpenDir, abi.OpReadDir, abi.OpReadDirPlus, abi.OpFsyncDir, abi.OpSyncFS, abi.OpReleaseDir,
-		abi.OpTmpfile, abi.OpRead, abi.OpLseek, abi.OpPoll, abi.OpFlush, abi.OpFsync, abi.OpRelease,
+		abi.OpOpen, abi.OpTmpfile, abi.OpRead, abi.OpLseek, abi.OpPoll, abi.OpFlush, abi.OpFsync, abi.OpRelease,
 		abi.OpGetLk, abi.OpSetLk, abi.OpSetLkw:
-		return true
-	case abi.OpOpen:
-		return !r.Begun() || abi.As[gofuse.OpenIn](r.Bytes[:]).Flags&unix.O_TRUNC == 0
+		return false
 	}
-	return !r.Begun()
+	return true
 }
 
 // Requests are all such places.

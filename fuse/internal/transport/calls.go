@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/internal/auth"
 )
 
@@ -29,6 +30,9 @@ import (
 // The kernel sends no INTERRUPT for read-ahead and asynchronous direct I/O, though programs wait for those, too. So the
 // thread of each READ and direct WRITE that waits for long is looked at as well. No other request is given up unasked:
 // the write-back of a mapping or a RELEASE must outlast the thread that it names.
+//
+// Of a thread that /proc does not show, the signal is unknown. So any signal ends its request, but only in an outage. The
+// program may live on and would repeat a call after EINTR, so a change, whose outcome is open, gets EIO.
 
 const (
 	lookEvery = 100 * time.Millisecond // between looks at those that were interrupted
@@ -36,6 +40,9 @@ const (
 	// told that by no INTERRUPT, before the program needs to wait no longer: the data is here, and
 	// will be written as that of any closed file.
 	exitPatience = 10
+	// unseenPatience is how often an interrupted request is found to be of an unseen thread before it is given up. That
+	// takes longer than a failover, or the wait for a mount that is unreachable.
+	unseenPatience = 110
 	// backgroundRounds is at which of those rounds of looks a READ or WRITE is due that no INTERRUPT has named.
 	backgroundRounds = 10
 )
@@ -47,7 +54,7 @@ type Calls struct {
 
 	some atomic.Bool // whether m or hots has any, for those who would only look
 	// answer tells the kernel of a request that its caller was interrupted.
-	answer func(request uint64)
+	answer func(request uint64, code gofuse.Status)
 	fate   func(thread uint32) proc.Fate
 
 	mu      sync.Mutex
@@ -79,7 +86,7 @@ type Request struct {
 	waiting     bool // in waits.m
 	interrupted bool
 	left        bool          // the kernel has an answer
-	rounds      int           // of looks, since it waits
+	rounds      int           // of looks, since it waits or was interrupted
 	exits       int           // looks that found the program ending
 	done        chan struct{} // nil: nobody has asked
 }
@@ -268,15 +275,15 @@ func (w *Calls) interrupted(unique uint64) {
 
 // note notes that a request was interrupted, and has its thread looked at. mu is held.
 func (w *Calls) note(r *Request) {
-	if !r.interrupted && r.Thread != 0 {
-		r.interrupted = true
+	if !r.interrupted {
+		r.interrupted, r.rounds = true, 0
 		go w.look([]*Request{r})
 	}
 }
 
 // watched says whether a request's thread is to be looked at from time to time. mu is held.
 func (r *Request) watched() bool {
-	return r.Thread != 0 && !r.left && (r.interrupted || r.Flush || r.opcode == abi.OpRead || r.opcode == abi.OpWrite)
+	return !r.left && (r.interrupted || r.Thread != 0 && (r.Flush || r.opcode == abi.OpRead || r.opcode == abi.OpWrite))
 }
 
 // due counts a round of looks at a watched request, and says whether it is its turn. mu is held.
@@ -318,7 +325,7 @@ func (w *Calls) look(list []*Request) {
 		fate := w.fate(r.Thread)
 		w.mu.Lock()
 		if w.m[r.Unique] == r && !r.left && r.doomed(fate) {
-			w.giveUp(r)
+			w.giveUp(r, fate == proc.Unseen && state.Changes(r.opcode))
 		}
 		w.mu.Unlock()
 	}
@@ -332,22 +339,26 @@ func (r *Request) doomed(fate proc.Fate) bool {
 	case proc.Exiting, proc.Dying:
 		r.exits++
 		return r.interrupted || r.Flush && r.exits > exitPatience || r.background() && fate == proc.Dying
+	case proc.Unseen:
+		return r.interrupted && r.rounds > unseenPatience
 	}
 	return false
 }
 
-// giveUp ends the context of a request, and when that was in vain tells the kernel. mu is held, so that
-// the handler has not returned when the kernel is told.
-func (w *Calls) giveUp(r *Request) {
-	switch {
-	case r.verdict.CompareAndSwap(0, unheard):
-		if r.done != nil && !w.ended {
-			close(r.done)
-		}
-	case r.verdict.Load() == unheard:
+// giveUp ends the context of a request, and when that was in vain tells the kernel. One that fails is told at once, ahead
+// of its handler's EINTR. mu is held, so that the handler has not returned when the kernel is told.
+func (w *Calls) giveUp(r *Request, fails bool) {
+	first, code := r.verdict.CompareAndSwap(0, unheard), gofuse.EINTR
+	if first && r.done != nil && !w.ended {
+		close(r.done)
+	}
+	if fails {
+		code = gofuse.EIO
+	}
+	if r.verdict.Load() == unheard && (fails || !first) {
 		r.left = true
 		w.left++
-		w.answer(r.Unique)
+		w.answer(r.Unique, code)
 	}
 }
 

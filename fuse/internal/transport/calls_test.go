@@ -25,6 +25,7 @@ type waitsOf struct {
 	calls    Calls
 	ctx      context.Context
 	answered chan uint64
+	code     gofuse.Status // of the last answer
 	mu       sync.Mutex
 	fates    map[uint32]proc.Fate
 	looks    int
@@ -33,7 +34,10 @@ type waitsOf struct {
 func newWaits() *waitsOf {
 	f := &waitsOf{ctx: context.Background(), answered: make(chan uint64, 9), fates: make(map[uint32]proc.Fate)}
 	f.calls.leader.admit = func() {}
-	f.calls.answer = func(n uint64) { f.answered <- n }
+	f.calls.answer = func(n uint64, code gofuse.Status) {
+		f.code = code
+		f.answered <- n
+	}
 	f.calls.fate = func(thread uint32) proc.Fate {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -178,13 +182,32 @@ func TestExitIsNotKept(t *testing.T) {
 	}
 	interrupt()
 	f.set(7, proc.Exiting)
-	f.set(0, proc.Killed)
+	f.set(0, proc.Unseen)
 	fusetest.Eventually(t, "it is given up", func() bool { return over(flush) })
 	if f.looked() < exitPatience {
 		t.Errorf("after %d looks", f.looked())
 	}
 	if over(other) || over(unknown) {
 		t.Error("others were given up, too")
+	}
+}
+
+// Any signal ends the wait of a thread that /proc does not show, but late. A change fails, lest it be repeated.
+func TestUnseenAreGivenUpLate(t *testing.T) {
+	for opcode, want := range map[uint32]gofuse.Status{abi.OpLookup: gofuse.EINTR, abi.OpWrite: gofuse.EIO} {
+		f := newWaits()
+		f.set(0, proc.Unseen)
+		r, interrupt := f.request(2, 0)
+		other, _ := f.request(4, 0)
+		r.opcode, other.opcode = opcode, opcode
+		r.Waits()
+		other.Waits()
+		for interrupt(); len(f.answered) == 0 && f.looked() < 10*unseenPatience; {
+			f.calls.lookAround()
+		}
+		if f.looked() < unseenPatience || len(f.answered) != 1 || f.code != want || !over(r) || over(other) {
+			t.Errorf("opcode %d: %d answers with %v after %d looks", opcode, len(f.answered), f.code, f.looked())
+		}
 	}
 }
 

@@ -278,9 +278,9 @@ func (r *Conn) interruptLater(answer []byte) error {
 
 // answerInterrupted answers a request whose handler has not returned. The kernel knows a request only on
 // the descriptor on which it has sent it.
-func (r *Conn) answerInterrupted(request uint64) {
+func (r *Conn) answerInterrupted(request uint64, code gofuse.Status) {
 	var b [unsafe.Sizeof(gofuse.OutHeader{})]byte
-	if err := r.interruptLater(b[:abi.Refuse(b[:], request, gofuse.EINTR)]); err != nil {
+	if err := r.interruptLater(b[:abi.Refuse(b[:], request, code)]); err != nil {
 		r.log.Warn("an answer to the kernel", "err", err)
 	}
 }

@@ -40,6 +40,7 @@ type parked struct {
 	*Frame
 	since       time.Time
 	interrupted bool
+	left        bool // the kernel has an answer
 }
 
 // Agree has server take the INIT that an earlier process has answered, and checks that it would answer the same.
@@ -182,16 +183,23 @@ func (s *standby) park(b *Frame) {
 // letGo answers a request that cannot wait, and says whether nothing is left to do for it. See Request.doomed.
 func (s *standby) letGo(p *parked) (done bool) {
 	waited, flush := time.Since(p.since), p.opcode == abi.OpFlush
-	watched := p.thread != 0 && (p.interrupted || flush && waited > exitPatience*lookEvery)
+	fate := proc.GoesOn
+	if !p.left && (p.interrupted || flush && waited > exitPatience*lookEvery) {
+		fate = s.calls.fate(p.thread)
+	}
 	switch {
-	case !watched || s.calls.fate(p.thread) == proc.GoesOn:
+	case fate == proc.GoesOn, fate == proc.Unseen && (!p.interrupted || waited < unseenPatience*lookEvery):
 		p.m, done = s.parker.Overdue(p.Request(), p.Out, waited)
 	case flush: // it has yet to free locks
-		s.answerInterrupted(p.unique)
-		p.thread = 0
+		s.answerInterrupted(p.unique, gofuse.EINTR)
+		p.left = true
 	default:
 		s.parker.Abandon(p.Request())
-		p.m, done = abi.Refuse(p.Out, p.unique, gofuse.EINTR), true
+		code := gofuse.EINTR
+		if p.lost { // it may have taken effect
+			code = gofuse.EIO
+		}
+		p.m, done = abi.Refuse(p.Out, p.unique, code), true
 	}
 	if done {
 		s.reply(p.Frame)
