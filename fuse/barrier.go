@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
@@ -14,7 +15,7 @@ type barriers struct {
 	tell func([]byte) error
 
 	probe sync.Once
-	block bool // this kernel takes the lock
+	block atomic.Bool // this kernel takes the lock
 }
 
 // barrier is one such notification.
@@ -33,6 +34,6 @@ func (b barrier) passed() bool { return b.Await(barrierPatience) }
 
 // work reports whether barriers wait on this kernel. It must hold the node's lock for the caller's request.
 func (b *barriers) work(node uint64) bool {
-	b.probe.Do(func() { b.block = !b.begin(node).passed() })
-	return b.block
+	b.probe.Do(func() { b.block.Store(!b.begin(node).passed()) })
+	return b.block.Load()
 }

@@ -146,7 +146,7 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 	}
 	f.tickets.Load(left.Tickets)
 	f.dirs.Absent.Store(f.store.Mount.Absent)
-	for _, ino := range f.inodes.Import() {
+	for _, ino := range f.inodes.Import(left) {
 		r.lost[ino] = true
 		f.inodes.Outdate(ino)
 	}

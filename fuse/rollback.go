@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,7 +46,8 @@ func (f *fileSystem) refuseOldSize(ctx *transport.Request, in *gofuse.SetAttrIn,
 	if h == nil {
 		return nil
 	}
-	if low, high := h.open.LockedSize(); int64(in.Size) < low || int64(in.Size) > high {
+	size := int64(in.Size)
+	if low, high := h.open.LockedSize(); f.barriers.work(in.NodeId) && size < h.open.Passed() || size < low || size > high {
 		return nil
 	}
 	n, err := f.client.GetAttr(ctx, h.Ino)
@@ -64,17 +64,23 @@ func (f *fileSystem) refuseOldSize(ctx *transport.Request, in *gofuse.SetAttrIn,
 	return status.Interrupted
 }
 
-// beforeTruncation keeps an ftruncate(2) that /proc does not show from being taken for a rollback.
+// beforeTruncation keeps an ftruncate(2) that /proc does not show from being taken for a rollback: the kernel gets
+// the current size, and no write that has read an earlier one is left.
 func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) {
 	o := f.inodes.Get(a.Ino)
-	if !o.HasHandles() || h.Pid != 0 && os.Geteuid() == 0 {
+	if !o.HasHandles() || h.Pid != 0 && proc.SeesCallers() {
 		return
 	}
-	if low, _ := o.LockedSize(); low >= int64(a.Size) {
+	if low, _ := o.LockedSize(); max(low, o.Passed()) >= int64(a.Size) {
 		return
 	}
-	if _, known := proc.TruncatesInWrite(h.Pid); !known {
-		f.notify.Refresh(ctx, f.shown(h, a), h)
+	if _, known := proc.TruncatesInWrite(h.Pid); known {
+		return
+	}
+	free := func() bool { return f.barriers.begin(h.NodeId).passed() }
+	if ctx.Waits(); o.Pass(free, f.barriers.block.Load()) { // else a write asks, or one is in work
+		f.catchUp(ctx, a.Ino, h)
+		o.Pass(free, false)
 	}
 }
 

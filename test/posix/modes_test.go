@@ -42,6 +42,25 @@ func TestSlowerModes(t *testing.T) {
 			testRewrittenWhileRead(t, p)
 		})
 		t.Run(name+"/NewModeOfClosedFile", func(t *testing.T) { testNewModeOfClosedFile(t, p) })
+		if way.Options != "ro" {
+			t.Run(name+"/TruncationAfterAppend", func(t *testing.T) { testTruncationAfterAppend(t, p) })
+		}
+	}
+}
+
+// A truncation to a size that the kernel has had is not taken for the rollback of a failed write.
+func testTruncationAfterAppend(t *testing.T, p pair) {
+	here, there := p.at("log")
+	write(t, there, "")
+	must(t, os.Chown(there, 1001, 1001))
+	f := open(t, here, os.O_RDWR)
+	for _, looks := range []bool{false, true} {
+		must(t, appendText(there, "record", 0))
+		if looks {
+			stat(t, here)
+		}
+		must(t, unix.Ftruncate(int(f.Fd()), 0))
+		wantText(t, there, "")
 	}
 }
 

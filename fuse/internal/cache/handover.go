@@ -115,7 +115,7 @@ func (n *Invalidator) Idle() bool { return n.background.Load() == 0 }
 
 // Export saves what the kernel has cached, and returns what else it has yet to forget. No request may be in work.
 func (n *Invalidator) Export() *state.Handover {
-	h := &state.Handover{Names: map[inode.Ino][]string{}}
+	h := &state.Handover{Names: map[inode.Ino][]string{}, Sizes: map[inode.Ino][2]int64{}}
 	for i := range n.Dirs.shards {
 		s := &n.Dirs.shards[i]
 		s.mu.Lock()
@@ -127,7 +127,10 @@ func (n *Invalidator) Export() *state.Handover {
 		s.mu.Unlock()
 	}
 	for _, o := range n.Inodes.all() {
-		n.Inodes.keep(o)
+		if n.Inodes.keep(o); o.HasHandles() {
+			low, high := o.LockedSize()
+			h.Sizes[o.ino] = [2]int64{low, high}
+		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -147,9 +150,12 @@ func (t *Inodes) all() (list []*Inode) {
 
 // Import takes over what an earlier process knew of the inodes, which have been opened again. Nothing else runs yet.
 // It returns those whose postponed writes were lost with that process.
-func (t *Inodes) Import() (lost []inode.Ino) {
+func (t *Inodes) Import(left *state.Handover) (lost []inode.Ino) {
 	for _, o := range t.all() {
 		o.saved.outdated = true
+		if bounds, ok := left.Sizes[o.ino]; ok {
+			o.size.InheritBounds(bounds[0], bounds[1])
+		}
 	}
 	for key, r := range t.Store.Cached.All() {
 		if o := t.Get(r.Ino); o != nil {

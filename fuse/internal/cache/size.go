@@ -133,6 +133,18 @@ func (o *Inode) ForgetSize() { o.withoutRaise(o.size.Forget) }
 // LockedSize is isize.State.LockedBounds, in a request for which the kernel holds the inode's lock.
 func (o *Inode) LockedSize() (low, high int64) { return o.sizeNow().LockedBounds() }
 
+// Pass is isize.State.Pass, if free finds the inode's lock free.
+func (o *Inode) Pass(free func() bool, sure bool) (passed bool) {
+	before := o.sizeNow()
+	if passed = free(); passed {
+		o.withoutRaise(func() { o.size.Pass(before, sure) })
+	}
+	return passed
+}
+
+// Passed is isize.State.Passed.
+func (o *Inode) Passed() int64 { return o.sizeNow().Passed() }
+
 // MayHoldMore says whether pages may have bytes past the kernel's size. The inode is nil if it is not open.
 func (o *Inode) MayHoldMore() bool { return o != nil && o.PageCached() && o.sizeNow().Disturbed() }
 

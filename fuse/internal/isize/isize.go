@@ -48,6 +48,7 @@ type State struct {
 
 	// Raise and Revalidate take no lock, so its holder may go by a size outside those bounds. See LockedBounds.
 	floor, ceiling int64
+	passed         int64 // see Passed
 
 	latest int64  // the size that was last reported to the kernel
 	gen    uint32 // counts those reports
@@ -101,12 +102,13 @@ func (s *State) Open(a Attr, grew, shrank bool) {
 	if shrank {
 		s.high = Max
 	}
-	s.floor, s.ceiling = s.low, 0
+	s.floor, s.ceiling, s.passed = s.low, 0, 0
 }
 
 // Forget notes that the kernel may have missed an answer, or takes one that was not prepared.
 func (s *State) Forget() {
 	s.floor, s.low, s.high, s.access, s.pending, s.disturbed = 0, 0, Max, unknown, update{}, true
+	s.passed = 0
 }
 
 // Disturb notes that another mount may change the file, or that pages are dropped.
@@ -125,6 +127,22 @@ func (s *State) LockedBounds() (low, high int64) {
 	locked.unlocked() // by the holder before
 	return s.floor, max(locked.high, s.ceiling)
 }
+
+// InheritBounds takes the LockedBounds of an earlier process.
+func (s *State) InheritBounds(low, high int64) { s.floor, s.high = low, high }
+
+// Pass notes that the inode's lock has been free since the State was as before; unless that is sure, only for Passed.
+func (s *State) Pass(before *State, sure bool) {
+	if s.gen != before.gen {
+		return
+	}
+	if s.passed = min(s.low, before.low); sure {
+		s.unlocked()
+	}
+}
+
+// Passed is a lower bound for LockedBounds, if the caller of Pass was right.
+func (s *State) Passed() int64 { return s.passed }
 
 // Changing says whether a request between Begin and End is in work.
 func (s *State) Changing() bool { return s.changes > 0 }
@@ -146,7 +164,7 @@ func (s *State) settled() int64 { return max(s.low, s.pending.least) }
 func (s *State) report(size int64) {
 	s.gen++
 	s.latest, s.low, s.pending.least = size, min(s.low, size), min(s.pending.least, size)
-	s.floor = min(s.floor, size)
+	s.floor, s.passed = min(s.floor, size), min(s.passed, size)
 }
 
 // Returned notes that a thread has left its last system call.

@@ -16,6 +16,9 @@ type Handover struct {
 	// Writes are the WRITEs that were read but not begun, with their data, by request.
 	Writes map[uint64][]byte `json:"writes,omitempty"`
 
+	// Sizes are the lower and upper bound of the kernel's size of each open file.
+	Sizes map[inode.Ino][2]int64 `json:"sizes,omitempty"`
+
 	// What the kernel has yet to forget.
 	Names map[inode.Ino][]string `json:"names,omitempty"`
 	Attrs []inode.Ino            `json:"attrs,omitempty"`
