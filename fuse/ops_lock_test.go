@@ -18,7 +18,7 @@ func TestInterruptedUnlockWaitsForMappedPages(t *testing.T) {
 		interrupt()
 		returned := make(chan struct{})
 		go func() {
-			f.writeStores(ctx, 2, 0)
+			f.writeDirty(ctx, &handle{open: f.inodes.Get(2)})
 			close(returned)
 		}()
 		synctest.Wait()

@@ -65,7 +65,7 @@ func (f *fileSystem) writeDirty(ctx context.Context, h *handle) {
 			h.Fail(status.Errorf(status.IO, "changed pages of a mapping were not written: %v", err))
 		}
 	}
-	h.open.Stored(ctx)
+	h.open.Stored(context.WithoutCancel(ctx)) // an interrupted SETLKW gives the lock up all the same
 }
 
 // writeStores is writeDirty ahead of a new name. The kernel holds the file's lock for that, so the pages are dropped.

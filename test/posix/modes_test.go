@@ -13,12 +13,12 @@ import (
 // A mount that lacks capabilities, or is read-only, still has the bytes and modes that another mount has made.
 func TestSlowerModes(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
-	there := c.Mount(t)
+	there, few := c.Mount(t), []uintptr{unix.CAP_DAC_READ_SEARCH, unix.CAP_SYS_PTRACE}
 	for name, way := range map[string]struct {
 		rig.MountOptions
 		mode string
 	}{
-		"direct":     {rig.MountOptions{Lacks: []uintptr{unix.CAP_DAC_READ_SEARCH, unix.CAP_SYS_PTRACE}}, "direct,hidden-callers"},
+		"direct":     {rig.MountOptions{Lacks: few}, "direct,hidden-callers"},
 		"revalidate": {rig.MountOptions{Lacks: []uintptr{unix.CAP_FOWNER}, OwnPIDs: true}, "revalidate,hidden-callers"},
 		"read-only":  {rig.MountOptions{Options: "ro", OwnPIDs: true}, "hidden-callers"},
 	} {
