@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // OpenEntry is OpenPath for what the path itself names: a symbolic link is not followed.
@@ -43,4 +45,25 @@ func OpenEntry(ctx context.Context, path string) (*Target, error) {
 		return nil, err
 	}
 	return &Target{put: p.put, readOnly: p.readOnly, close: func() { _ = p.file.Close() }}, nil
+}
+
+// InodeOf returns the inode that a path on a mount names, as the masters know it: st_ino can be another number. A
+// symbolic link is not followed.
+func InodeOf(ctx context.Context, path string) (inode.Ino, error) {
+	t, err := OpenEntry(ctx, path)
+	if err == nil {
+		defer t.Close()
+		var r *wire.ClusterReply
+		if r, err = ask[wire.ClusterReply](ctx, t.put, wire.AskCluster, nil); err == nil && r.Ino != 0 {
+			return inode.Ino(r.Ino), nil
+		}
+	}
+	if err != nil && !errors.Is(err, status.Unsupported) {
+		return 0, err
+	}
+	st, err := os.Lstat(path) // the mount is older than 0.7.0
+	if err != nil {
+		return 0, err
+	}
+	return inode.Ino(st.Sys().(*syscall.Stat_t).Ino), nil
 }

@@ -30,7 +30,7 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 	if cacheable && !isStandIn(h) {
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
-	abi.FillAttr(&out.Attr, shown)
+	abi.FillAttr(&out.Attr, shown, f.numbering)
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are

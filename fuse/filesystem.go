@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/statino"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -51,6 +52,8 @@ type fileSystem struct {
 	meters  *meters
 	log     *slog.Logger
 	ctx     context.Context
+
+	numbering statino.Numbering
 
 	replaceable bool  // another process can go on from Config.State
 	resumedAt   int64 // by the master's clock; 0: this is the mount's first process
@@ -131,7 +134,7 @@ func (f *fileSystem) StatFs(cancel <-chan struct{}, h *gofuse.InHeader, out *gof
 	if known := f.size.Load(); known != nil {
 		last = *known
 	}
-	defer func() { fillStatfs(out, &last) }()
+	defer func() { abi.FillStatfs(out, &last, f.numbering.Narrow) }()
 	caller := f.context(cancel, h)
 	if h.NodeId == gofuse.FUSE_ROOT_ID {
 		f.client.Deliver(caller)
@@ -149,24 +152,6 @@ func (f *fileSystem) StatFs(cancel <-chan struct{}, h *gofuse.InHeader, out *gof
 		}
 	}
 	return gofuse.OK
-}
-
-func fillStatfs(out *gofuse.StatfsOut, r *wire.StatDirReply) {
-	const (
-		block = 4096
-		// A master before 0.7.0 does not say how many more its memory holds.
-		spareInodes = 1 << 32
-	)
-	*out = gofuse.StatfsOut{
-		Blocks:  r.Total / block,
-		Bfree:   r.Free / block,
-		Bavail:  r.Avail / block,
-		Files:   r.Inodes + min(r.FreeInodes, spareInodes),
-		Ffree:   min(r.FreeInodes, spareInodes),
-		Bsize:   block,
-		Frsize:  block,
-		NameLen: inode.NameMax,
-	}
 }
 
 // context is what the answer to a request is looked for in. It counts the request.

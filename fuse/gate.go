@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/statino"
 )
 
 // gate is what requests pass before they are answered, in a mount that is not as usual: one that has no
@@ -91,7 +92,7 @@ func answerUmount(h *gofuse.InHeader, out []byte) (n int, done bool) {
 	switch {
 	case h.Opcode == abi.OpGetAttr && ofMount(h.Pid):
 		var root gofuse.AttrOut
-		abi.FillAttr(&root.Attr, &bareRoot)
+		abi.FillAttr(&root.Attr, &bareRoot, statino.Numbering{})
 		return abi.AnswerWith(out, h.Unique, &root), true
 	case h.Opcode == abi.OpStatFS:
 		return abi.AnswerWith(out, h.Unique, &gofuse.StatfsOut{}), true

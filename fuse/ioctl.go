@@ -175,7 +175,7 @@ func (q *toolQuestion) findName() error {
 		return status.Access
 	}
 	n, err := q.f.client.Lookup(q.ctx, q.ino, q.Name)
-	if err == nil && !mayShowAs(n.Attr.Ino, q.Ino) {
+	if err == nil && !q.f.numbering.MayShow(n.Attr.Ino, uint64(q.Ino)) {
 		err = status.Errorf(status.Stale, "%s is another file now", q.Name)
 	}
 	q.ino = n.Attr.Ino
@@ -183,7 +183,7 @@ func (q *toolQuestion) findName() error {
 }
 
 func (q *toolQuestion) cluster() ([]byte, error) {
-	return json.Marshal(wire.ClusterReply{Cluster: q.f.client.Cluster()})
+	return json.Marshal(wire.ClusterReply{Cluster: q.f.client.Cluster(), Ino: uint64(q.ino)})
 }
 
 // ask has the master answer.
@@ -231,7 +231,7 @@ func (q *toolQuestion) paths() ([]byte, error) {
 	if err := q.read(&args); err != nil {
 		return nil, err
 	}
-	if args.Ino == 0 {
+	if args.Typed, args.Inode32 = args.Ino != 0, q.f.numbering.Narrow; !args.Typed {
 		args.Ino = uint64(q.ino)
 	}
 	root := cmp.Or(q.sees.root, q.f.client.Root())

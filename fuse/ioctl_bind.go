@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"slices"
@@ -34,7 +35,7 @@ func (q *toolQuestion) confine(row toolRow) error {
 	}
 	q.ctx.Waits()
 	changes := !row.reads
-	via, err := routeOf(q.who.Pid, q.f.store.Mount.Connection, q.ino)
+	via, err := q.f.routeOf(q.who.Pid, q.ino)
 	switch {
 	case err != nil:
 		return err
@@ -112,22 +113,26 @@ type route struct {
 
 func (r *route) readOnly() bool { return slices.Contains(strings.Split(r.mount.flags, ","), "ro") }
 
-// routeOf looks at a thread that waits in ioctl(2) on an inode of the device with this minor number.
-func routeOf(thread, minor uint32, ino inode.Ino) (r route, err error) {
+// routeOf looks at a thread that waits in ioctl(2) on an inode.
+func (f *fileSystem) routeOf(thread uint32, ino inode.Ino) (r route, err error) {
+	minor := f.store.Mount.Connection
 	nr, args, ok := proc.ParseCall(proc.SyscallOf(thread))
 	if !ok || nr != unix.SYS_IOCTL {
 		return r, nil
 	}
-	open, err := targetOf(fmt.Sprintf("/proc/%d/fd/%d", thread, uint32(args[0])))
+	open, err := targetOf(fmt.Sprintf("/proc/%d/fd/%d", thread, uint32(args[0])), minor)
 	if os.IsPermission(err) {
 		return r, nil
 	}
-	if err != nil || !mayShowAs(ino, open.ino) || minor != 0 && open.device != unix.Mkdev(0, minor) {
+	if err != nil || !f.numbering.MayShow(ino, open.number) || minor != 0 && open.device != unix.Mkdev(0, minor) {
 		return r, status.Errorf(status.Stale, "the descriptor was closed or replaced during the question")
 	}
 	r.found = true
-	if root, err := targetOf(fmt.Sprintf("/proc/%d/root", thread)); err == nil && root.mount == open.mount {
-		r.chroot = root.ino
+	if root, err := targetOf(fmt.Sprintf("/proc/%d/root", thread), minor); err == nil && root.mount == open.mount {
+		r.chroot = inode.Ino(root.number) // this directory or no inode, for which confine assumes a root
+		if root.node != 0 {
+			r.chroot = f.nodes.Ino(root.node)
+		}
 	}
 	// The thread's table lacks the mounts above its root directory.
 	for _, process := range []string{fmt.Sprint(thread), "self"} {
@@ -146,11 +151,12 @@ func routeOf(thread, minor uint32, ino inode.Ino) (r route, err error) {
 type linkTarget struct {
 	mount  string // its ID
 	device uint64
-	ino    inode.Ino
+	number uint64 // st_ino
+	node   uint64 // 0: not known, or not on the device with the given minor number
 }
 
 // targetOf follows such a link, without a request to the file system behind it.
-func targetOf(link string) (linkTarget, error) {
+func targetOf(link string, minor uint32) (linkTarget, error) {
 	fd, err := unix.Open(link, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return linkTarget{}, err
@@ -163,5 +169,18 @@ func targetOf(link string) (linkTarget, error) {
 	info, err := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", fd))
 	_, id, _ := strings.Cut(string(info), "\nmnt_id:\t")
 	id, _, _ = strings.Cut(id, "\n")
-	return linkTarget{mount: id, device: unix.Mkdev(st.Dev_major, st.Dev_minor), ino: inode.Ino(st.Ino)}, err
+	to := linkTarget{mount: id, device: unix.Mkdev(st.Dev_major, st.Dev_minor), number: st.Ino}
+	if st.Dev_major == 0 && st.Dev_minor == minor {
+		to.node = nodeOf(fd)
+	}
+	return to, err
+}
+
+// nodeOf takes the node ID from the file handle, which FUSE makes without a request: the high half, then the low one.
+func nodeOf(fd int) uint64 {
+	handle, _, err := unix.NameToHandleAt(fd, "", unix.AT_EMPTY_PATH)
+	if err != nil || handle.Size() < 8 {
+		return 0
+	}
+	return uint64(binary.NativeEndian.Uint32(handle.Bytes()))<<32 | uint64(binary.NativeEndian.Uint32(handle.Bytes()[4:]))
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/statino"
 	"github.com/varvefs/varve/test/latency"
 )
 
@@ -52,7 +53,7 @@ func (f *tree) attr(out *gofuse.Attr, node uint64) {
 	if node == 1 || node == 2 {
 		a.Kind, a.Mode = inode.Dir, 0o755
 	}
-	abi.FillAttr(out, &a)
+	abi.FillAttr(out, &a, statino.Numbering{})
 }
 
 func (f *tree) entry(out *gofuse.EntryOut, node uint64, cacheable bool) {

@@ -32,7 +32,7 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 		return abi.StatusOfInode(err)
 	}
 	out.SetTimeout(ttl)
-	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
+	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr), f.numbering)
 	return gofuse.OK
 }
 
@@ -89,7 +89,7 @@ func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofu
 		return abi.StatusOfInode(err)
 	}
 	out.SetTimeout(ttl)
-	abi.FillStatx(&out.Statx, f.shown(&in.InHeader, &n.Attr))
+	abi.FillStatx(&out.Statx, f.shown(&in.InHeader, &n.Attr), f.numbering)
 	return gofuse.OK
 }
 
@@ -141,7 +141,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
 	// were invalidated while it was on its way. So it makes none valid.
-	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
+	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr), f.numbering)
 	return gofuse.OK
 }
 

@@ -60,7 +60,7 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 // ReadDir lists names.
 func (f *fileSystem) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
 	return f.readDir(cancel, in, (*client.Dir).ReadNames, func(e *client.DirEntry, off uint64) bool {
-		return out.AddDirEntry(dirent(e, off))
+		return out.AddDirEntry(f.dirent(e, off))
 	})
 }
 
@@ -74,7 +74,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 	// whether they may be cached; their TTLs are taken back then.
 	var outs []*gofuse.EntryOut
 	code := f.readDir(cancel, in, (*client.Dir).Read, func(e *client.DirEntry, off uint64) bool {
-		eo := out.AddDirLookupEntry(dirent(e, off))
+		eo := out.AddDirLookupEntry(f.dirent(e, off))
 		if eo == nil {
 			return false
 		}
@@ -95,10 +95,10 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 	return code
 }
 
-func dirent(e *client.DirEntry, off uint64) gofuse.DirEntry {
+func (f *fileSystem) dirent(e *client.DirEntry, off uint64) gofuse.DirEntry {
 	return gofuse.DirEntry{
 		Name: e.Name,
-		Ino:  uint64(abi.StatIno(&e.Node.Attr)),
+		Ino:  f.numbering.Of(&e.Node.Attr),
 		Mode: e.Node.Attr.Kind.ModeType(),
 		Off:  off,
 	}

@@ -68,7 +68,7 @@ func (f *fileSystem) fillFound(
 	if removedFile(&n.Attr) { // it may also have lost its name just now
 		if dir, err := f.client.GetAttr(ctx, f.nodes.Ino(h.NodeId)); err != nil || dir.Attr.Flags&inode.Trashed != 0 {
 			out.NodeId, out.Generation = state.TrashNode(n.Attr.Ino), abi.Generation
-			abi.FillAttr(&out.Attr, f.shown(h, &n.Attr))
+			abi.FillAttr(&out.Attr, f.shown(h, &n.Attr), f.numbering)
 			return
 		}
 	}

@@ -178,6 +178,7 @@ func newServer(cfg Config, store *state.Store, dir string, fd int) (*Server, err
 		store: store, open: handles{saved: store.Handles}, aliases: store.LoadAliases(), nodes: state.Nodes{Views: store.LoadViews()},
 	}
 	fs.syncing.onClose, fs.syncing.minOpen = cfg.Options.FsyncOnClose, cfg.Options.FsyncMinOpen
+	fs.numbering.Narrow = cfg.Options.Inode32
 	fs.replaceable = cfg.State != nil
 	fs.direct = cfg.Options.DirectIO
 	if m := store.Mount; m.MapsAll {

@@ -55,7 +55,7 @@ func (f *fileSystem) answerOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofu
 	if h.NodeId == gofuse.FUSE_ROOT_ID { // on its way to the file. It follows no name, so it need not wait for any to expire
 		n, err := f.client.GetAttr(f.request(cancel, h), ino)
 		if err == nil {
-			abi.FillAttr(&out.Attr, f.shown(&asker, &n.Attr))
+			abi.FillAttr(&out.Attr, f.shown(&asker, &n.Attr), f.numbering)
 		}
 		return abi.StatusOfInode(err)
 	}
@@ -69,7 +69,7 @@ func (f *fileSystem) answerOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofu
 	if c.Answered(&q); removedFile(&n.Attr) {
 		n.Attr.Nlink = 0
 	}
-	abi.FillAttr(&out.Attr, f.shown(&asker, &n.Attr))
+	abi.FillAttr(&out.Attr, f.shown(&asker, &n.Attr), f.numbering)
 	return gofuse.OK
 }
 

@@ -12,11 +12,6 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// mayShowAs reports whether st can be the StatIno of an inode.
-func mayShowAs(ino, st inode.Ino) bool {
-	return ino == st || ino.Snap() != 0 && ino.In(st.Snap()) == st
-}
-
 // A snapshot must not give back a privilege that was taken away since: nobody can mend a program or a device in it.
 // Backups need the modes, so as little as possible is hidden.
 

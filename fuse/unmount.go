@@ -161,7 +161,7 @@ func (f *fileSystem) eachMappable(ctx context.Context, write func(*handle)) {
 func (s *Server) findUnwritten() {
 	mapped := sync.OnceValue(func() map[uint64]bool { return proc.MappedShared(s.fs.store.Mount.Connection) })
 	for ino, h := range s.fs.mappable() {
-		if pages, postponed := h.open.Unwritten(); postponed || pages && mapped()[uint64(ino)] {
+		if pages, postponed := h.open.Unwritten(); postponed || pages && mapped()[s.fs.numbering.OfIno(ino)] {
 			s.unwritten = append(s.unwritten, ino)
 		}
 	}

@@ -5,9 +5,12 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/statino"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/inspect"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -56,6 +59,13 @@ func (l *loop) askDirInfo(q *request, args *wire.InoArgs) {
 
 // askPaths answers wire.AskPaths.
 func (l *loop) askPaths(q *request, args wire.PathsArgs) (*wire.PathsReply, error) {
+	if args.Typed {
+		ino := state.ByStatIno(l.st, statino.Numbering{Narrow: args.Inode32}, args.Ino)
+		if !q.s.access().Reaches(ino) {
+			return nil, status.NotFound
+		}
+		args.Ino = uint64(ino)
+	}
 	return l.tree().Paths(l.caller(q, args.User), args)
 }
 

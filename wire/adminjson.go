@@ -34,6 +34,8 @@ type StatusArgs struct {
 // ClusterReply says of which cluster a mount is.
 type ClusterReply struct {
 	Cluster string `json:"cluster"` // as in Status
+	// Ino is the inode that was asked about. It is 0 before 0.7.0, where st_ino is that number.
+	Ino uint64 `json:"ino,omitempty"`
 }
 
 // CutOffArgs says where to go on; 0: at the beginning.

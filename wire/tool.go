@@ -26,7 +26,7 @@ type Tool struct {
 	What string    // as in Admin; the mount says which inode it is about
 	Args []byte    // JSON, as in Admin
 	Name string    // of the entry; empty: what is open itself
-	Ino  inode.Ino // that the tool means by Name
+	Ino  inode.Ino // the st_ino of what the tool means by Name
 }
 
 func (*Tool) Kind() Kind { return KindTool }

@@ -36,6 +36,10 @@ type PathsArgs struct {
 	Ino   uint64 `json:"ino"`
 	Below uint64 `json:"below,omitempty"` // directory from which the paths begin, 0: the root. A mount puts in its own
 	User  *Asker `json:"user,omitempty"`  // who asks; a mount puts it in
+
+	// A mount sets these for a number that a user has typed: it may be an st_ino, and one under the option inode32.
+	Typed   bool `json:"typed,omitempty"`
+	Inode32 bool `json:"inode32,omitempty"`
 }
 
 // PathsReply has all paths of an inode, without a slash at either end: of the directory itself the path is empty.

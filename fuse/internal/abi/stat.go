@@ -3,12 +3,15 @@ package abi
 import (
 	"context"
 	"errors"
+	"math"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/statino"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // BlockSize is st_blksize: what stdio and many copy programs take for one
@@ -37,8 +40,8 @@ func StatusOfInode(err error) gofuse.Status {
 }
 
 // FillAttr writes a as stat(2) will show it.
-func FillAttr(out *gofuse.Attr, a *inode.Attr) {
-	out.Ino = uint64(StatIno(a))
+func FillAttr(out *gofuse.Attr, a *inode.Attr, numbering statino.Numbering) {
+	out.Ino = numbering.Of(a)
 	out.Size = a.Size
 	out.Blocks = a.Blocks
 	out.Atime, out.Atimensec = splitTime(a.Atime)
@@ -52,7 +55,7 @@ func FillAttr(out *gofuse.Attr, a *inode.Attr) {
 }
 
 // FillStatx does the same for statx(2), with the time of birth.
-func FillStatx(out *gofuse.Statx, a *inode.Attr) {
+func FillStatx(out *gofuse.Statx, a *inode.Attr, numbering statino.Numbering) {
 	out.Mask = unix.STATX_BASIC_STATS | unix.STATX_BTIME
 	out.AttributesMask = unix.STATX_ATTR_IMMUTABLE | unix.STATX_ATTR_APPEND
 	if a.Extra&inode.Immutable != 0 {
@@ -65,7 +68,7 @@ func FillStatx(out *gofuse.Statx, a *inode.Attr) {
 	out.Nlink = a.Nlink
 	out.Uid, out.Gid = a.Uid, a.Gid
 	out.Mode = uint16(a.Kind.ModeType() | a.Mode&0o7777)
-	out.Ino = uint64(StatIno(a))
+	out.Ino = numbering.Of(a)
 	out.Size = a.Size
 	out.Blocks = a.Blocks
 	for _, t := range []struct {
@@ -75,6 +78,34 @@ func FillStatx(out *gofuse.Statx, a *inode.Attr) {
 		t.to.Sec, t.to.Nsec = splitTime(t.from)
 	}
 	out.RdevMajor, out.RdevMinor = decodeDev(a.Rdev)
+}
+
+// FillStatfs writes r as statfs(2) will show it. If narrow, all counts fit into 32 bits: blocks are as large as that takes.
+func FillStatfs(out *gofuse.StatfsOut, r *wire.StatDirReply, narrow bool) {
+	const (
+		largestBlock = 1 << 30
+		// A master before 0.7.0 does not say how many more its memory holds.
+		spareInodes = 1 << 32
+	)
+	block, most := uint64(4096), uint64(math.MaxUint64)
+	if narrow {
+		most = math.MaxInt32
+	}
+	for r.Total/block > most && block < largestBlock {
+		block *= 2
+	}
+	used := min(r.Inodes, most)
+	spare := min(r.FreeInodes, spareInodes, most-used)
+	*out = gofuse.StatfsOut{
+		Blocks:  min(r.Total/block, most),
+		Bfree:   min(r.Free/block, most),
+		Bavail:  min(r.Avail/block, most),
+		Files:   used + spare,
+		Ffree:   spare,
+		Bsize:   uint32(block),
+		Frsize:  uint32(block),
+		NameLen: inode.NameMax,
+	}
 }
 
 // decodeDev takes the kernel's 32-bit device number apart (new_decode_dev).
@@ -103,15 +134,6 @@ func JoinTime(sec uint64, nsec uint32) int64 {
 		return -most * 1e9
 	}
 	return s*1e9 + int64(nsec)
-}
-
-// StatIno is st_ino. A file has the same in all snapshots between which it has not changed, so that backup programs
-// pass over it. It never has that of the living file, for which cp and diff would take it.
-func StatIno(a *inode.Attr) inode.Ino {
-	if a.Ino.Snap() == 0 || a.Kind == inode.Dir {
-		return a.Ino
-	}
-	return a.Ino.In(inode.SnapID(a.Gen))
 }
 
 // Generation is the same for all inodes: their numbers are never used again.

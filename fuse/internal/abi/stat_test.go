@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/wire"
 )
 
 func TestTimes(t *testing.T) {
@@ -36,5 +38,22 @@ func TestRefuse(t *testing.T) {
 	out := make([]byte, 64)
 	if n := Refuse(out, 9, gofuse.EIO); n != 16 || out[0] != 16 || int8(out[4]) != -5 || out[8] != 9 {
 		t.Errorf("an error is answered as %v", out[:n])
+	}
+}
+
+func TestStatfs(t *testing.T) {
+	for _, total := range []uint64{0, 1 << 30, 1 << 43, 100 << 50, math.MaxUint64} {
+		r := wire.StatDirReply{}
+		r.Total, r.Free, r.Avail, r.Inodes, r.FreeInodes = total, total/2, total/4, 2e9, math.MaxUint64
+		var wide, narrow gofuse.StatfsOut
+		if FillStatfs(&wide, &r, false); wide.Frsize != 4096 || wide.Blocks != total/4096 || wide.Ffree != 1<<32 {
+			t.Errorf("%d bytes: %+v", total, wide)
+		}
+		FillStatfs(&narrow, &r, true)
+		fits := narrow.Blocks|narrow.Bfree|narrow.Bavail|narrow.Files|narrow.Ffree|uint64(narrow.Frsize) <= math.MaxInt32
+		exact := narrow.Blocks*uint64(narrow.Frsize) == total && narrow.Bavail*uint64(narrow.Frsize) == r.Avail
+		if !fits || narrow.Files-narrow.Ffree != r.Inodes || !exact && total < 1<<61 {
+			t.Errorf("%d bytes in 32 bits: %+v", total, narrow)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/statino"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -64,8 +65,15 @@ func (d *metaDir) dir(ctx context.Context, kind metaKind, part uint32, out *gofu
 	return d.NewInode(ctx, child, fs.StableAttr{Mode: syscall.S_IFDIR, Ino: child.number()})
 }
 
-// number is that of a directory, which no inode of the cluster has.
-func (d *metaDir) number() uint64 { return 1<<63 | uint64(d.kind)<<32 | uint64(d.part) }
+// number is that of a directory, which no living inode has.
+func (d *metaDir) number() uint64 { return 1<<31 | uint64(d.kind)<<16 | uint64(d.part) }
+
+// fileID identifies a file. Its st_ino may come again, and a sustained file may be in the trash, too.
+func fileID(ino uint64, in metaKind) fs.StableAttr {
+	return fs.StableAttr{Mode: syscall.S_IFREG, Ino: statIno(ino), Gen: ino>>32<<8 | uint64(in)}
+}
+
+func statIno(ino uint64) uint64 { return statino.Numbering{}.OfIno(inode.Ino(ino)) }
 
 // Lookup finds a name.
 func (d *metaDir) Lookup(ctx context.Context, name string, out *gofuse.EntryOut) (*fs.Inode, syscall.Errno) {
@@ -103,7 +111,7 @@ func (d *metaDir) lookupFile(ctx context.Context, name string, out *gofuse.Entry
 		return nil, d.m.errno("look up "+name, err)
 	}
 	fillRemoved(&out.Attr, f)
-	return d.NewInode(ctx, &metaFile{m: d.m, ino: ino}, fs.StableAttr{Mode: syscall.S_IFREG, Ino: ino}), 0
+	return d.NewInode(ctx, &metaFile{m: d.m, ino: ino}, fileID(ino, metaTrash)), 0
 }
 
 // fillRemoved shows size, owner and times of what was removed. Links and devices are files here, too.
@@ -111,7 +119,7 @@ func fillRemoved(out *gofuse.Attr, f *wire.TrashFile) {
 	abi.FillAttr(out, &inode.Attr{
 		Ino: inode.Ino(f.Ino), Kind: inode.File, Mode: f.Mode, Nlink: 1, Uid: f.Uid, Gid: f.Gid, Size: f.Size, Blocks: f.Blocks,
 		Atime: f.Atime, Mtime: f.Mtime, Ctime: f.Ctime,
-	})
+	}, statino.Numbering{})
 }
 
 // sustained lists files that are open and not in the trash.
@@ -157,7 +165,7 @@ func (d *metaDir) lookupSustained(ctx context.Context, name string, out *gofuse.
 		if f.Ino == ino {
 			child := &metaOpen{f: f}
 			child.fill(&out.Attr)
-			return d.NewInode(ctx, child, fs.StableAttr{Mode: syscall.S_IFREG, Ino: ino, Gen: 2}), 0 // 1 is the same one in the trash
+			return d.NewInode(ctx, child, fileID(ino, metaSustained)), 0
 		}
 	}
 	return nil, syscall.ENOENT
@@ -184,7 +192,7 @@ func (d *metaDir) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 			return nil, d.m.errno("list "+sustainedName, err)
 		}
 		for _, f := range open {
-			list = append(list, gofuse.DirEntry{Mode: syscall.S_IFREG, Ino: f.Ino, Name: metaName(f.Ino, "")})
+			list = append(list, gofuse.DirEntry{Mode: syscall.S_IFREG, Ino: statIno(f.Ino), Name: metaName(f.Ino, "")})
 		}
 	}
 	if d.kind == metaTrash || d.kind == metaPart {
@@ -217,7 +225,7 @@ func (s *metaStream) HasNext() bool {
 		for i := range r.Files {
 			f := &r.Files[i]
 			s.m.rename(f)
-			s.list = append(s.list, gofuse.DirEntry{Mode: syscall.S_IFREG, Ino: f.Ino, Name: metaName(f.Ino, f.Home)})
+			s.list = append(s.list, gofuse.DirEntry{Mode: syscall.S_IFREG, Ino: statIno(f.Ino), Name: metaName(f.Ino, f.Home)})
 		}
 		s.args.From, s.last = r.Next, r.Next == 0
 	}

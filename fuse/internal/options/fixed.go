@@ -23,6 +23,7 @@ func (o *Options) HiddenChange(next *Options) string {
 		changed("mfsfsyncmintime", o.FsyncMinOpen, next.FsyncMinOpen),
 		changed("noshortcircuit", o.NoShort, next.NoShort),
 		changed("direct_io", o.DirectIO, next.DirectIO),
+		changed("inode32", o.Inode32, next.Inode32),
 		changed("readahead_kb", o.ReadAheadKB, next.ReadAheadKB),
 		changed("max_background", o.MaxBackground, next.MaxBackground),
 		changed("spin_us", o.SpinUS, next.SpinUS),

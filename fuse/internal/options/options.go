@@ -29,6 +29,7 @@ type Options struct {
 	FSName     string // first column of df and /etc/mtab; empty: chosen by Mount
 	Debug      bool   // log every request
 	DirectIO   bool   // reads and writes bypass the page cache
+	Inode32    bool   // st_ino and the counts of statfs(2) fit into 32 bits
 	NoShort    bool   // read from chunkservers of this host over the network, too
 
 	ReadAheadKB   int // of the kernel, KiB

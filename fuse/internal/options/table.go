@@ -109,6 +109,7 @@ var effects = []option{
 		func(o *Options) *string { return &o.HTTP }),
 	text("fsname", "NAME", "first column of df", func(o *Options) *string { return &o.FSName }),
 	flag("direct_io", "reads and writes bypass the page cache; also as mfscachemode=DIRECT", func(o *Options) { o.DirectIO = true }),
+	flag("inode32", "inode numbers and the counts of statfs fit into 32 bits, for old programs", func(o *Options) { o.Inode32 = true }),
 	flag("noshortcircuit", "read from chunkservers of this host through a connection, not from their disks", func(o *Options) { o.NoShort = true }),
 	{name: "local_lock", value: "KIND", help: "posix, flock or all: these locks hold on this mount only; none is the default", set: setLocalLock},
 	number("readahead_kb", "KIB", "read-ahead of the kernel", 0, 1<<20, func(o *Options, n int) { o.ReadAheadKB = n }),

@@ -125,7 +125,7 @@ var (
 	OfMount     = asksAbout(func(*struct{}) []uint64 { return nil })
 	OfInode     = asksAbout(func(a *wire.InoArgs) []uint64 { return []uint64{a.Ino} })
 	OfTree      = asksAbout(func(a *wire.GoalArgs) []uint64 { return []uint64{a.Ino} })
-	OfPaths     = asksAbout(func(a *wire.PathsArgs) []uint64 { return []uint64{a.Ino, a.Below} })
+	OfPaths     = asksAbout(inodesOfPaths)
 	OfRepair    = asksAbout(func(a *wire.RepairArgs) []uint64 { return []uint64{a.Ino} })
 	OfCopy      = asksAbout(func(a *wire.CopyArgs) []uint64 { return []uint64{a.Source, a.Parent} }).and((*Session).checkClone)
 	OfCompare   = asksAbout(func(a *wire.CompareArgs) []uint64 { return []uint64{a.Dir, a.Old} })
@@ -190,4 +190,12 @@ func (s *Session) checkClone(q Request) error {
 		return status.Errorf(status.Perm, "a credential for a directory clones no directory of the trash; restore it, or use cp -a")
 	}
 	return nil
+}
+
+// inodesOfPaths leaves out a typed number, which the handler checks when it has found the inode.
+func inodesOfPaths(a *wire.PathsArgs) []uint64 {
+	if a.Typed {
+		return []uint64{a.Below}
+	}
+	return []uint64{a.Ino, a.Below}
 }

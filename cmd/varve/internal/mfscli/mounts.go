@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/statino"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -179,7 +181,7 @@ func lockText(k *wire.LockInfo) lockFields {
 func (v *view) heldLocks(ino uint64) (list []wire.LockInfo, err error) {
 	all, err := v.from.Locks(v.ctx)
 	for _, k := range all {
-		if !k.Waits && (ino == 0 || k.Ino == ino) {
+		if !k.Waits && (ino == 0 || statino.Numbering{}.MayShow(inode.Ino(k.Ino), ino)) {
 			list = append(list, k)
 		}
 	}

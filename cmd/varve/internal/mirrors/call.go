@@ -174,10 +174,6 @@ func (c *call) locate() (p place, err error) {
 		return p, cmp.Or(err, errors.New("it is not on a Varve mount; give a path below a mount, or varve:/PATH"))
 	}
 	_ = dir.Sync() // the master may not know it yet
-	info, err := dir.Stat()
-	if err != nil {
-		return p, err
-	}
 	t, err := admin.OpenPath(c.ctx, path)
 	if err == nil {
 		defer t.Close()
@@ -189,8 +185,11 @@ func (c *call) locate() (p place, err error) {
 	if path, err = os.Readlink(fmt.Sprint("/proc/self/fd/", dir.Fd())); err != nil {
 		return p, err
 	}
+	if p.ino, err = admin.InodeOf(c.ctx, path); err != nil {
+		return p, err
+	}
 	masters, err := fuse.MastersOf(path)
-	p.ino, p.masters = inode.Ino(info.Sys().(*syscall.Stat_t).Ino), strings.Split(masters, ",")
+	p.masters = strings.Split(masters, ",")
 	return p, err
 }
 

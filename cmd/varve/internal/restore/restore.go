@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/inode"
 )
@@ -100,9 +101,10 @@ func (j *Job) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.living.close()
-	var st unix.Stat_t
-	if unix.Fstatat(r.living.fd, inode.SnapDirName, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && !inode.Ino(st.Ino).IsSnapDir() {
+	if ino, err := admin.InodeOf(ctx, path.Join(r.living.path(), inode.SnapDirName)); err == nil && !ino.IsSnapDir() {
 		return errHidden
+	} else if err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("%s: %w", inode.SnapDirName, err)
 	}
 	if r.old, err = r.living.open(path.Join(inode.SnapDirName, j.Snapshot)); err != nil {
 		return fmt.Errorf("the snapshot cannot be opened in %s: %w; if the mount is of 0.3.0 or older, upgrade it", inode.SnapDirName, err)

@@ -12,14 +12,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -176,8 +174,7 @@ func (p *Finder) agrees(t *admin.Target) error {
 // and masters of earlier versions. The masters that the mount was made with are
 // asked, by inode number, when they know this very mount. Otherwise it fails with refusal, or says that the mount is old.
 func (p *Finder) WithKey(path string, refusal error, do func(*admin.Target) error) error {
-	st, err := os.Stat(path)
-	if err != nil {
+	if _, err := os.Stat(path); err != nil {
 		return err
 	}
 	real, err := filepath.Abs(path)
@@ -214,7 +211,11 @@ func (p *Finder) WithKey(path string, refusal error, do func(*admin.Target) erro
 	}) {
 		return fmt.Errorf("%w (master %s does not know this mount)", refusal, cl.Addr())
 	}
-	return do(cl.Target(inode.Ino(st.Sys().(*syscall.Stat_t).Ino)))
+	ino, err := admin.InodeOf(p.c.Context(), real)
+	if err != nil {
+		return err
+	}
+	return do(cl.Target(ino))
 }
 
 // dialMount connects to the masters that a mount was made with, or that the user has named.
