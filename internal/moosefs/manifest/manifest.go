@@ -21,6 +21,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"net/netip"
 	"slices"
 	"sort"
 
@@ -48,6 +49,8 @@ type Header struct {
 	// Session is that of the mount whose cache of chunks was checked, and LastSession the highest that MooseFS had.
 	Session     uint32 `json:"session,omitempty"`
 	LastSession uint32 `json:"last_session,omitempty"`
+	// Clients are the hosts that had a session at this pass or an earlier one. Before the last pass they all unmount.
+	Clients []netip.Addr `json:"clients,omitempty"`
 	// Uncompared are the chunks that MooseFS could not read for a comparison. The pass tries them again.
 	Uncompared []metadata.ChunkID `json:"uncompared,omitempty"`
 	// Asked says that the entries are what the master has shown. Version 0.5.0 derived them from the changelog.

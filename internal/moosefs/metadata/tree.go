@@ -16,6 +16,7 @@
 package metadata
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -91,10 +92,25 @@ type Session struct {
 	ReadOnly   bool
 }
 
+// Addr is the address of the mount's host.
+func (s Session) Addr() netip.Addr {
+	return netip.AddrFrom4([4]byte{byte(s.IP >> 24), byte(s.IP >> 16), byte(s.IP >> 8), byte(s.IP)})
+}
+
 // Mounts are the sessions, and their open files.
 type Mounts struct {
 	Sessions map[uint32]Session
 	open     map[Ino][]uint32
+}
+
+// Hosts returns the addresses of the sessions and the earlier ones, in order and each once.
+func (m Mounts) Hosts(earlier []netip.Addr) []netip.Addr {
+	hosts := slices.Clone(earlier)
+	for _, s := range m.Sessions {
+		hosts = append(hosts, s.Addr())
+	}
+	slices.SortFunc(hosts, netip.Addr.Compare)
+	return slices.Compact(hosts)
 }
 
 // Pattern is a rule of MooseFS 4 that gives settings to new files, by their names and owners.

@@ -5,6 +5,7 @@ package plan
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -34,7 +35,8 @@ type Plan struct {
 	ImporterMemory uint64
 	State          uint64
 
-	Losses []Loss
+	Losses  []Loss
+	Clients []netip.Addr // the hosts that have MooseFS mounted
 }
 
 // ClassUse is how many files and directories have a class.
@@ -86,6 +88,7 @@ type linked struct {
 func Make(t *metadata.Tree, top metadata.Ino, path string) *Plan {
 	s := surveyor{tree: t, losses: map[string]*Loss{}, unseen: map[metadata.Ino]linked{}}
 	path = strings.TrimSuffix(path, "/")
+	s.Clients = t.Hosts(nil)
 	s.walk(top, path)
 	for _, l := range s.unseen {
 		s.lose(lossOutside, l.path)

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,12 +40,20 @@ var ErrEnding = errors.New("ending the import")
 type Ending struct {
 	Quiet          time.Duration // for how long the source must not change
 	SkipUnreadable bool
+	// Confirm, unless it is nil, gets the hosts that had MooseFS mounted at the passes so far. Its error ends Finish
+	// before anything is done.
+	Confirm func(clients []netip.Addr) error
 }
 
 // Finish makes a last pass, and then an ordinary directory of the mirror.
 func (im *Import) Finish(ctx context.Context, t *receive.Target, o Ending) error {
 	if err := im.attach(ctx, t); err != nil {
 		return err
+	}
+	if o.Confirm != nil {
+		if err := o.Confirm(cmp.Or(im.next, im.base).Clients); err != nil {
+			return err
+		}
 	}
 	stopReporting := pull.Reporting(ctx, t, im.Progress)
 	err := im.lastPass(ctx, o)
@@ -228,8 +237,7 @@ func (im *Import) wasOnlyRead(i manifest.Index) bool {
 func writers(t metadata.Mounts, among map[uint32]bool) (names []string) {
 	for _, id := range slices.Sorted(maps.Keys(t.Sessions)) {
 		if s := t.Sessions[id]; !s.ReadOnly && (among == nil || among[id]) {
-			ip := netip.AddrFrom4([4]byte{byte(s.IP >> 24), byte(s.IP >> 16), byte(s.IP >> 8), byte(s.IP)})
-			names = append(names, fmt.Sprintf("%v %q", ip, s.MountPoint))
+			names = append(names, fmt.Sprintf("%v %q", s.Addr(), s.MountPoint))
 		}
 	}
 	if n := len(names); n > maxNamed {

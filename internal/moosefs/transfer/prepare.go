@@ -264,7 +264,7 @@ func (im *Import) store(ctx context.Context, depth refresh.Depth, current bool, 
 	h := manifest.Header{
 		Snap:   delta.Snap{UUID: id, Name: snapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()},
 		Writes: v.writes, Asked: true, Tracked: im.base.proven() && !v.writes.Gap,
-		Session: v.cache.session, Uncompared: im.base.stillUncompared(),
+		Session: v.cache.session, Uncompared: im.base.stillUncompared(), Clients: v.Hosts(im.base.Clients),
 	}
 	for session := range v.Sessions {
 		h.LastSession = max(h.LastSession, session)

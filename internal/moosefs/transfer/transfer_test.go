@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -586,6 +587,22 @@ func TestFinishRefuses(t *testing.T) {
 	if got := fmt.Sprint(m.events); got != `[10.0.0.1 "/mnt/work" pass]` {
 		t.Errorf("the idle writers were not named first: %s", got)
 	}
+	m.wantSame(true)
+}
+
+// The clients have unmounted by then.
+func TestFinishAsksAboutTheClientsOfAllPasses(t *testing.T) {
+	m := newSmallMove(t)
+	ok(t, m.run(bg))
+	m.do("SESDEL(1)", "SESADD(#1,1,8,0000,0,0,999,999,1,9,0,4294967295,0x00000000,167772170,/mnt/late):2")
+	ok(t, m.run(bg))
+	m.do("SESDEL(2)")
+	m.events = nil
+	m.fails(m.finish(Ending{Confirm: func(clients []netip.Addr) error { return fmt.Errorf("not %v", clients) }}), "not [10.0.0.1 10.0.0.10]")
+	if len(m.events) > 0 {
+		t.Errorf("after a refusal: %v", m.events)
+	}
+	ok(t, m.finish(Ending{Confirm: func([]netip.Addr) error { return nil }}))
 	m.wantSame(true)
 }
 

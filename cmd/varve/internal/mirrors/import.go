@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/netip"
 	"path/filepath"
 	"runtime/debug"
 	"strings"
@@ -57,9 +58,11 @@ type importing struct {
 	metadata, from, state  string
 	limit, readAhead       *uint64
 	anew, restart, compare bool
+	yes                    bool
 	ending                 transfer.Ending
 
 	last       *transfer.Result
+	listed     []netip.Addr // the clients that were printed
 	showStatus func() (end func())
 	endStatus  func()
 }
@@ -143,13 +146,16 @@ last complete pass.
 }
 
 func importFinishCommand() *cobra.Command {
-	const long = `It names the mounts that can still write, and compares every directory with MooseFS; after a gap in the changelogs also
+	const long = `It lists the clients, which need Linux 5.2 or RHEL 8. If you have typed the command, it asks whether you have checked them.
+It names the mounts that can still write, and compares every directory with MooseFS; after a gap in the changelogs also
 all data. It refuses if MooseFS changes meanwhile, and names the files and mounts. Otherwise it makes the directory
 writable, and sets the quotas. --metadata must be the directory of a master or metalogger that runs, and no copy.
 
 `
 	var im importing
 	c := im.command("finish DIR", "make the last pass, and end the import", long, im.finish)
+	im.ending.Confirm = im.confirmClients
+	c.Flags().BoolVar(&im.yes, "yes", false, "do not ask whether the clients can mount Varve")
 	c.Flags().DurationVar(&im.ending.Quiet, "quiet", 15*time.Second, "`time` for which MooseFS must not change")
 	c.Flags().BoolVar(&im.ending.SkipUnreadable, "skip-unreadable", false, "finish though MooseFS cannot read some files: those that a "+
 		"pass must copy are left empty, with mode 0, and those that it only compares keep their earlier copy")
@@ -208,7 +214,8 @@ func (im *importing) with(work func(*transfer.Import) error) (err error) {
 		Limit: valueOr(im.limit, 0), ReadAhead: valueOr(im.readAhead, uint64(min(defaultReadAhead, memory.Available()/8))),
 		DefineClass: im.defineClass, Passed: im.passed, Planned: func(p *plan.Plan) {
 			defer im.hideStatus()()
-			if printLosses(im.out, p); mount.WaitsForLostChunks() {
+			printLosses(im.out, p)
+			if im.noteClients(p.Clients); mount.WaitsForLostChunks() {
 				im.warn("each lost chunk will hold the pass up for minutes; mount MooseFS with -o mfserroronlostchunk")
 			}
 		},

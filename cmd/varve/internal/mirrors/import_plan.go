@@ -73,6 +73,8 @@ func printPlan(out io.Writer, p *plan.Plan) error {
 		return err
 	}
 	printLosses(out, p)
+	fmt.Fprintln(out)
+	printClients(out, p.Clients)
 	fmt.Fprint(out, `
 The metadata does not have these:
   exports                 varve exports load mfsexports.cfg
