@@ -241,14 +241,14 @@ func TestKernelLetsGo(t *testing.T) {
 		f.AwaitHeld(t)
 		ended := make(chan struct{})
 		go func() {
-			cmd.Wait()
+			_ = cmd.Wait()
 			close(ended)
 		}()
-		cmd.Process.Signal(syscall.SIGSTOP) // a signal, but none that kills
+		_ = cmd.Process.Signal(syscall.SIGSTOP) // a signal, but none that kills
 		if timeout.Within(3*lookEvery, ended) {
 			t.Fatal("it does not wait")
 		}
-		cmd.Process.Kill()
+		_ = cmd.Process.Kill()
 		if !timeout.Within(10*time.Second, ended) {
 			t.Error("it cannot be killed")
 		}
