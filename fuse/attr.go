@@ -28,9 +28,18 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 		out.SetAttrTimeout(f.inodes.Get(n.Attr.Ino).Named(f.attrTTL(n)))
 	}
 	if cacheable && !isStandIn(h) {
-		out.SetEntryTimeout(ttl(n.EntryTTL))
+		out.SetEntryTimeout(f.entryTTL(n))
 	}
 	abi.FillAttr(&out.Attr, shown, f.numbering)
+}
+
+// entryTTL is how long the kernel may keep a name. Where it checks no permissions it asks for no directory's attributes,
+// so nothing could keep it from a name whose expiry is pending.
+func (f *fileSystem) entryTTL(n *client.Node) time.Duration {
+	if f.mapping.all != nil {
+		return 0
+	}
+	return min(ttl(n.EntryTTL), f.dirs.TTL())
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are

@@ -111,7 +111,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	code = abi.StatusOf(err)
 	switch {
 	case code == gofuse.ENOENT && n.EntryTTL > 0 && cacheable && f.dirs.Absent.Load():
-		out.SetEntryTimeout(ttl(n.EntryTTL))
+		out.SetEntryTimeout(f.entryTTL(&n))
 		return gofuse.OK
 	case code != gofuse.OK:
 		return code

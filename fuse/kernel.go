@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/timeout"
@@ -65,6 +66,9 @@ func (f *fileSystem) Negotiate(init []byte) error {
 	}
 	f.mapsDirect = flags&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
 	f.notify.Dirs.Names.Store(flags&gofuse.CAP_HAS_EXPIRE_ONLY != 0)
+	if !proc.SeesCallers() {
+		f.dirs.Shorten(f.store.Mount.Root.Load() != 0)
+	}
 	return nil
 }
 

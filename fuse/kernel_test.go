@@ -89,7 +89,7 @@ func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, o
 }
 
 func (f *tree) GetAttr(_ <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
-	f.n.Dirs.AwaitExpired(context.Background(), inode.Ino(in.NodeId), func() bool { return proc.OnlyLooks(in.Pid) })
+	f.n.Dirs.AwaitExpired(context.Background(), inode.Ino(in.NodeId), func() bool { return proc.CallOf(in.Pid) == proc.Repeatable })
 	q := f.n.Inodes.Question(inode.Ino(in.NodeId), isize.Stat, &in.InHeader)
 	f.Enter(fmt.Sprintf("getattr %d", in.NodeId))
 	if !f.n.Dirs.Pending(inode.Ino(in.NodeId)) {

@@ -8,11 +8,13 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -64,7 +66,9 @@ func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRea
 // is in order: it follows names in it.
 func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client.Node, error) {
 	ino := f.nodes.Ino(h.NodeId)
-	f.dirs.AwaitExpired(ctx, ino, func() bool { return proc.OnlyLooks(h.Pid) })
+	if err := f.awaitNames(ctx, ino); err != nil {
+		return client.Node{}, err
+	}
 	if h.NodeId == gofuse.FUSE_ROOT_ID && ofMount(h.Pid) {
 		return f.getRoot(ctx, ino)
 	}
@@ -79,6 +83,23 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client
 		n.AttrTTL = 0
 	}
 	return n, err
+}
+
+// awaitNames keeps a caller from the outdated names in a directory. To wait is always right, but takes the names' whole
+// TTL if the caller holds the directory's lock. /proc saves that time: ESTALE makes the kernel give the lock up.
+func (f *fileSystem) awaitNames(ctx *transport.Request, dir inode.Ino) (err error) {
+	call := proc.Other
+	ranOut := f.dirs.AwaitExpired(ctx, dir, func() bool {
+		if call = proc.CallOf(ctx.Thread); call == proc.Repeatable && !f.retries.Repeats(ctx.Thread) {
+			err = status.Stale
+		}
+		return err != nil || call == proc.Pathless
+	})
+	if ranOut && call == proc.Unknown && f.dirs.TTL() == cache.MaxTTL {
+		f.dirs.Shorten(true)
+		f.log.Info("a caller that /proc does not show has waited for a directory: the kernel now caches names only briefly")
+	}
+	return err
 }
 
 // Statx is asked for when somebody wants to know the time of birth.

@@ -17,6 +17,10 @@ const (
 	// MaxTTL bounds every TTL given to the kernel, so that after this time
 	// nothing that was answered before a directory became hot is in use.
 	MaxTTL = 10 * time.Second
+	// briefTTL bounds the TTLs of names where callers may have to wait for their end: see AwaitExpired.
+	briefTTL = 250 * time.Millisecond
+	// tickGrace covers the rounding of a TTL to the kernel's clock ticks, and replyGrace.
+	tickGrace = 30 * time.Millisecond
 	// replyGrace is how long the kernel may take to apply the reply of a LOOKUP.
 	replyGrace = 5 * time.Millisecond
 	// sweepAt is the least number of remembered directories in a shard at
@@ -36,6 +40,8 @@ type Dirs struct {
 	// What this kernel may keep, since it can be made to forget it (fuse/kernel.go).
 	Names  atomic.Bool
 	Absent atomic.Bool // that there is no such name
+
+	longUntil atomic.Pointer[time.Time] // the kernel may have names with more than briefTTL until then; nil: it gets such
 }
 
 type dirShard struct {
@@ -56,6 +62,7 @@ type dirState struct {
 
 	pending int            // expiries that the kernel has not taken yet
 	byName  map[string]int // the same, by name
+	counted time.Time      // the last of them
 	queue   []string       // names of those that are due, oldest first
 	sending string         // the name that was taken from queue last
 	working bool           // a goroutine empties queue
@@ -206,6 +213,7 @@ func (e *dirState) count(name string) {
 		e.byName = make(map[string]int)
 	}
 	e.pending++
+	e.counted = time.Now()
 	e.byName[name]++
 }
 
@@ -297,56 +305,74 @@ func (d *Dirs) Changing(ino inode.Ino) bool {
 	return e != nil && e.changing > 0
 }
 
-// AwaitExpired returns when the kernel has forgotten the names in ino that other
-// mounts have changed. It is called before ino's attributes are answered: the
-// kernel needs them before it follows any name in ino, so nobody follows a name
-// that is out of date.
+// Shorten limits the TTLs of names to briefTTL from now on. given: the kernel may have names already.
+func (d *Dirs) Shorten(given bool) {
+	var until time.Time
+	if given {
+		until = time.Now().Add(MaxTTL)
+	}
+	d.longUntil.CompareAndSwap(nil, &until)
+}
+
+// TTL is the longest for which the kernel may keep a name.
+func (d *Dirs) TTL() time.Duration {
+	if d.longUntil.Load() != nil {
+		return briefTTL
+	}
+	return MaxTTL
+}
+
+// goneBy returns when all names that the kernel had at some time have expired by themselves.
+func (d *Dirs) goneBy(had time.Time) time.Time {
+	gone := had.Add(d.TTL())
+	if long := d.longUntil.Load(); long != nil && long.After(gone) {
+		gone = *long
+	}
+	return gone.Add(tickGrace)
+}
+
+// AwaitExpired returns when the kernel has forgotten the names in ino that other mounts have changed. It precedes an
+// answer with ino's attributes, without which the kernel follows no name in ino.
 //
-// While a request that changes ino is in work, the kernel's thread holds ino's
-// lock and waits for us: then whoever asks for attributes is another one and can
-// wait. Otherwise it may be a thread that has just got that lock and checks its
-// permission, while the expiries wait for that very lock. So it is not held up any
-// longer when those are asleep in the kernel, unless OnlyLooks says that it is not such a
-// thread. (It needs no protection either: before it changes anything the kernel looks its
-// names up.) While somebody looks names up in ino, the lock may be his, for as long as we
-// take for the answer.
-func (d *Dirs) AwaitExpired(ctx context.Context, ino inode.Ino, onlyLooks func() bool) {
-	harmless := false
-	for {
+// The expiries need ino's lock. While a request that changes ino is in work, that request's thread has it. Otherwise an
+// expiry that sleeps may wait for any program, such as a lister, or for the asker itself, which checks its permission
+// under the lock. Nothing tells these apart. So leaves is asked, once, whether the asker can do without the wait. If
+// not, the wait ends at the latest with the names' TTL, which ranOut reports.
+func (d *Dirs) AwaitExpired(ctx context.Context, ino inode.Ino, leaves func() bool) (ranOut bool) {
+	var over <-chan time.Time
+	for stays := false; ; {
 		s := d.shard(ino)
 		s.mu.Lock()
 		e := s.m[ino]
 		if e == nil || e.pending == 0 {
 			s.mu.Unlock()
-			return
+			return false
 		}
 		if e.moved == nil {
 			e.moved = make(chan struct{})
 		}
+		if over == nil { // later changes come after the asker's call has begun
+			over = time.After(time.Until(d.goneBy(e.counted)))
+		}
 		moved, changing, most := e.moved, e.changing > 0, heldPatience
-		if e.looking > 0 {
+		if e.looking > 0 { // the lock may be held for as long as that answer takes
 			most = nearPatience
 		}
 		s.mu.Unlock()
 		caller.Waits(ctx)
 
-		if !changing && !harmless {
-			if !e.by.Await(moved, most) {
-				if harmless = onlyLooks(); !harmless {
-					return
-				}
+		if !changing && !stays {
+			if stays = !e.by.Await(moved, most); stays && leaves() {
+				return false
 			}
 			continue
 		}
-		over := time.NewTimer(MaxTTL + replyGrace)
 		select {
 		case <-moved:
-			over.Stop()
 		case <-ctx.Done():
-			over.Stop()
-			return
-		case <-over.C:
-			return // what the kernel had then has expired by itself
+			return false
+		case <-over:
+			return true
 		}
 	}
 }

@@ -2,6 +2,7 @@ package cache
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -112,10 +113,10 @@ func TestAwaitExpired(t *testing.T) {
 	d := newDirs()
 	yes, no := func() bool { return true }, func() bool { return false }
 	d.AwaitExpired(t.Context(), 3, yes) // nothing to wait for
-	waits := func(onlyLooks func() bool) <-chan bool {
+	waits := func(leaves func() bool) <-chan bool {
 		t.Helper()
 		passed := make(chan bool)
-		go func() { d.AwaitExpired(t.Context(), 3, onlyLooks); close(passed) }()
+		go func() { d.AwaitExpired(t.Context(), 3, leaves); close(passed) }()
 		select {
 		case <-passed:
 			t.Fatal("does not wait")
@@ -127,7 +128,7 @@ func TestAwaitExpired(t *testing.T) {
 	d.Changed(3, "a")
 	first, second := waits(no), waits(yes) // a change is in work
 	d.EndChange(3)
-	third := waits(no) // it may be in the way itself, but the expiry is not under way yet
+	third := waits(yes) // it may be in the way itself, but the expiry is not under way yet
 	d.next(3, 0)
 	d.next(3, 1)
 	<-first
@@ -146,5 +147,30 @@ func TestEveryNameIsExpiredAgain(t *testing.T) {
 		if _, _, later := d.Changed(3, name); !later {
 			t.Errorf("%s is expired only once", name)
 		}
+	}
+}
+
+// TestNamesAreWaitedOut: while an expiry cannot pass, a caller waits until no name from before can be valid.
+func TestNamesAreWaitedOut(t *testing.T) {
+	for what, c := range map[string]struct {
+		prepare func(*Dirs)
+		wait    time.Duration
+	}{
+		"long":      {func(*Dirs) {}, MaxTTL},
+		"brief":     {func(d *Dirs) { d.Shorten(false) }, briefTTL},
+		"shortened": {func(d *Dirs) { d.Shorten(true); time.Sleep(time.Second) }, MaxTTL - time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDirs()
+			c.prepare(d)
+			d.BeginChange(3)
+			d.Changed(3, "a")
+			begin := time.Now()
+			for range 2 { // the second caller has nothing left to wait for
+				if !d.AwaitExpired(t.Context(), 3, nil) || time.Since(begin) != c.wait+tickGrace {
+					t.Errorf("%s: waited %v", what, time.Since(begin))
+				}
+			}
+		})
 	}
 }

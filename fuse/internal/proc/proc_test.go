@@ -23,6 +23,23 @@ func TestLooks(t *testing.T) {
 	}
 }
 
+func TestCallIn(t *testing.T) {
+	const rest = " 0x0 0x0 0x0 0x7ffc1200f000 0x7f5"
+	for line, want := range map[string]Call{
+		"": Unknown, "0 0x0 0x0 0x0 0x0 0x0 0x0 0x0 0x0": Unknown, // a thread of the kernel
+		"257 0xffffff9c 0x7f 0x80241" + rest: Repeatable, // openat with O_CREAT
+		"257 0xffffff9c 0x7f 0x80000" + rest: Other,
+		"280 0xffffff9c 0x7f 0x0" + rest:     Repeatable, // utimensat
+		"280 0x3 0x0 0x0" + rest:             Pathless,   // futimens
+		"5 0x3 0x7f 0x0" + rest:              Other,      // fstat and bind would return ESTALE
+		"49 0x3 0x7f 0x6e" + rest:            Other,
+	} {
+		if got := callIn(line); got != want && runtime.GOARCH == "amd64" {
+			t.Errorf("%q: %v, want %v", line, got, want)
+		}
+	}
+}
+
 func TestFate(t *testing.T) {
 	status := func(memory, pending string) string {
 		return "Name:\tSigPnd:\\nSigPnd:\t0100\nState:\tS (sleeping)\nGroups:\t1 2 3\n" + memory + "Threads:\t1\nSigQ:\t0/96364\nSigPnd:\t" + pending + "\nSigCgt:\t0000000000004200\n"

@@ -24,11 +24,6 @@ var lookingCalls = []int64{
 	unix.SYS_CHDIR, unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_STATFS,
 }
 
-// OnlyLooks says whether the thread with this number, which waits for us, is
-// surely in a system call that changes no directory. When the kernel does not
-// tell, it says no.
-func OnlyLooks(thread uint32) bool { return looks(SyscallOf(thread)) }
-
 // SyscallOf is the line of /proc/PID/syscall of a thread that waits for us; "": the kernel does not tell. It does so only
 // for a thread that sleeps, and on a busy machine one that has made a request may need a while to get that far.
 func SyscallOf(thread uint32) string {
@@ -74,7 +69,7 @@ func ParseCall(line string) (nr int64, args [6]uint64, ok bool) {
 	return nr, args, err == nil
 }
 
-// looks is OnlyLooks for such a line.
+// looks says whether such a line surely shows a system call that changes no directory.
 func looks(line string) bool {
 	switch nr, args, ok := ParseCall(line); {
 	case !ok:
