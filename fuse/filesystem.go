@@ -35,6 +35,7 @@ type fileSystem struct {
 	client  *client.Client // behind the gate
 	nodes   state.Nodes    // its Root is behind the gate
 	gate    gate
+	echoes  echoes
 	mapping mapping
 	dir     string                            // the mount point
 	size    atomic.Pointer[wire.StatDirReply] // of the root, as it was told last

@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -14,10 +13,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
-	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/statino"
 )
 
 // gate is what requests pass before they are answered, in a mount that is not as usual: one that has no
@@ -56,7 +52,7 @@ func (f *fileSystem) Admit(in, out []byte) (n int, done bool) {
 		return 0, false // it needs no client
 	}
 	if f.gate.passed() && f.client.LockedOut() != nil {
-		return answerLockedOut(h, out)
+		return f.answerLockedOut(h, out)
 	}
 	if f.gate.passed() {
 		// The kernel refuses changes of a read-only mount itself. So it is none any more: see Remount.
@@ -70,7 +66,7 @@ func (f *fileSystem) Admit(in, out []byte) (n int, done bool) {
 		f.mapCaller(in)
 		return 0, false
 	}
-	if n, done = answerUmount(h, out); done {
+	if n, done = f.answerUmount(h, out); done {
 		return n, true
 	}
 	if h.Pid == 1 && f.store.Mount.Root.Load() == 0 && named(h.Pid, "systemd") { // the boot would stand still with it
@@ -88,11 +84,15 @@ func (f *fileSystem) Admit(in, out []byte) (n int, done bool) {
 }
 
 // answerUmount answers without a client what umount(8) wants to know.
-func answerUmount(h *gofuse.InHeader, out []byte) (n int, done bool) {
+func (f *fileSystem) answerUmount(h *gofuse.InHeader, out []byte) (n int, done bool) {
 	switch {
-	case h.Opcode == abi.OpGetAttr && ofMount(h.Pid):
+	case h.Opcode == abi.OpGetAttr && f.needsNoMaster(h):
+		a, err := f.cachedRoot()
+		if err != nil {
+			return abi.Refuse(out, h.Unique, abi.StatusOf(err)), true
+		}
 		var root gofuse.AttrOut
-		abi.FillAttr(&root.Attr, &bareRoot, statino.Numbering{})
+		abi.FillAttr(&root.Attr, &a, f.numbering)
 		return abi.AnswerWith(out, h.Unique, &root), true
 	case h.Opcode == abi.OpStatFS:
 		return abi.AnswerWith(out, h.Unique, &gofuse.StatfsOut{}), true
@@ -103,11 +103,11 @@ func answerUmount(h *gofuse.InHeader, out []byte) (n int, done bool) {
 }
 
 // answerLockedOut refuses all requests but those that close files, and those without which nobody could unmount.
-func answerLockedOut(h *gofuse.InHeader, out []byte) (n int, done bool) {
+func (f *fileSystem) answerLockedOut(h *gofuse.InHeader, out []byte) (n int, done bool) {
 	if h.Opcode == abi.OpRelease || h.Opcode == abi.OpReleaseDir {
 		return 0, false
 	}
-	if n, done = answerUmount(h, out); done && ofMount(h.Pid) {
+	if n, done = f.answerUmount(h, out); done && ofMount(h.Pid) {
 		return n, true
 	}
 	return abi.Refuse(out, h.Unique, gofuse.EACCES), true
@@ -143,9 +143,6 @@ func (f *fileSystem) awaitClient(h *gofuse.InHeader) gofuse.Status {
 // is, and the size of the file system. Then it goes without them; nobody could unmount otherwise while they are away.
 const awayPatience = 2 * time.Second
 
-// bareRoot is the root as umount(8) sees it then. Nobody but the superuser may do anything there.
-var bareRoot = inode.Attr{Ino: gofuse.FUSE_ROOT_ID, Kind: inode.Dir, Nlink: 2}
-
 // ofMount says whether a thread is one of mount(8), umount(8), fusermount3 or mountpoint(1).
 func ofMount(thread uint32) bool { return named(thread, "mount") }
 
@@ -153,17 +150,6 @@ func ofMount(thread uint32) bool { return named(thread, "mount") }
 func named(thread uint32, word string) bool {
 	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", thread))
 	return err == nil && bytes.Contains(name, []byte(word))
-}
-
-// getRoot is getAttr for these.
-func (f *fileSystem) getRoot(ctx context.Context, ino inode.Ino) (client.Node, error) {
-	ctx, stop := context.WithTimeout(ctx, awayPatience)
-	defer stop()
-	n, err := f.client.GetAttr(ctx, ino)
-	if err != nil && ctx.Err() == context.DeadlineExceeded {
-		return client.Node{Attr: bareRoot}, nil
-	}
-	return n, err
 }
 
 // writable says whether the kernel lets programs change what is mounted. Tools, whose ioctl comes to a

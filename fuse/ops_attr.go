@@ -69,10 +69,13 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client
 	if err := f.awaitNames(ctx, ino); err != nil {
 		return client.Node{}, err
 	}
-	if h.NodeId == gofuse.FUSE_ROOT_ID && ofMount(h.Pid) {
+	if f.needsNoMaster(h) {
 		return f.getRoot(ctx, ino)
 	}
 	n, err := f.client.GetAttr(ctx, ino)
+	if err == nil && h.NodeId == gofuse.FUSE_ROOT_ID {
+		f.correctEchoes(ctx, h)
+	}
 	switch {
 	case state.InTrash(h.NodeId):
 		n.AttrTTL = 0
@@ -111,6 +114,9 @@ func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofu
 	}
 	out.SetTimeout(ttl)
 	abi.FillStatx(&out.Statx, f.shown(&in.InHeader, &n.Attr), f.numbering)
+	if n.Attr.Btime == 0 && in.NodeId == gofuse.FUSE_ROOT_ID { // an echo has none
+		out.Mask &^= unix.STATX_BTIME
+	}
 	return gofuse.OK
 }
 

@@ -190,7 +190,7 @@ func (r *resumed) Park(in, out []byte, lost bool) (n int, done bool) {
 // Overdue is transport.Parker's.
 func (r *resumed) Overdue(in, out []byte, waited time.Duration) (n int, done bool) {
 	if h := abi.Header(in); waited > awayPatience && h.NodeId == gofuse.FUSE_ROOT_ID {
-		return answerUmount(h, out)
+		return r.f.answerUmount(h, out)
 	}
 	return 0, false
 }

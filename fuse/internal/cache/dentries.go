@@ -1,9 +1,14 @@
 package cache
 
 import (
+	"runtime"
 	"sync/atomic"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
 	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
@@ -34,6 +39,16 @@ func (n *Invalidator) Uses(ino inode.Ino) (uses, sure bool) {
 		refused.Store(n.send(by, notify.EncodePrune(n.nodes.Node(ino))) != nil)
 	}).Await(nearPatience)
 	return !pruned || !n.Forgotten(ino), !refused.Load()
+}
+
+// RevalidateRoot makes the kernel ask for the root's attributes, as an OwnCall.
+func (n *Invalidator) RevalidateRoot(asker *gofuse.InHeader) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	thread, store := uint32(unix.Gettid()), n.Inodes.Store
+	n.own.set(thread, &OwnCall{Asker: *asker})
+	defer n.own.set(thread, nil)
+	_, _ = self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.StatRoot(unix.AT_STATX_FORCE_SYNC)
 }
 
 // Probe finds out whether the kernel has a dentry, by expiring it. The answer is ENOENT if there is none. Linux takes

@@ -65,6 +65,19 @@ func (m Mount) Open(node uint64) (File, error) {
 	return File(fd), err
 }
 
+// StatRoot is statx(2) of the mount's root. how is AT_STATX_DONT_SYNC or AT_STATX_FORCE_SYNC.
+func (m Mount) StatRoot(how int) (unix.Statx_t, error) {
+	top, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return unix.Statx_t{}, err
+	}
+	defer File(top).Close()
+	if !m.has(top) {
+		return unix.Statx_t{}, errCovered
+	}
+	return File(top).stat(how)
+}
+
 // has reports whether a descriptor is of this mount. No file system has to ask its server for that.
 func (m Mount) has(fd int) bool {
 	var st unix.Statx_t
