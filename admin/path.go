@@ -2,11 +2,13 @@ package admin
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"unsafe"
 
@@ -111,7 +113,15 @@ func openToAsk(path string) (*os.File, error) {
 // put is a Target's.
 func (p *place) put(ctx context.Context, what string, args []byte) ([]byte, error) {
 	return within(ctx, func() ([]byte, error) {
-		r, err := p.ioctl(&wire.Tool{What: what, Args: args, Name: p.name, Ino: p.ino})
+		q := &wire.Tool{What: what, Args: args, Name: p.name, Ino: p.ino}
+		r, err := p.ioctl(q)
+		if status.CodeOf(err) == status.ReadOnly && strings.Contains(err.Error(), wire.ToolRouteUnknown) {
+			id := binary.LittleEndian.AppendUint64(nil, p.id)
+			if unix.Fsetxattr(int(p.file.Fd()), wire.ToolRouteXattr, id, 0) == unix.EROFS {
+				return nil, status.ReadOnly
+			}
+			r, err = p.ioctl(q)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -49,6 +49,7 @@ type fileSystem struct {
 	replies cache.Replies
 	calls   transport.Calls
 	tickets state.Tickets
+	proofs  proofs
 	syncing syncing
 	meters  *meters
 	log     *slog.Logger

@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,7 +20,7 @@ import (
 
 // A bind mount, as containers get it, may be read-only and may show only a subdirectory; a chroot shows one, too. The
 // kernel holds ordinary calls to that, but passes every ioctl on, and does not say through which mount it came. /proc
-// does, where the mount may read it.
+// does, where the mount may read it. Otherwise a tool has to prove that its route is writable: see wire.ToolRouteXattr.
 
 // confinement is what a tool's process sees of the mount. The zero value is all of it.
 type confinement struct {
@@ -50,8 +52,8 @@ func (q *toolQuestion) confine(row toolRow) error {
 	default:
 		q.sees.assumed = !q.privileged()
 	}
-	if changes && via.found && !via.listed && !q.privileged() {
-		return status.Errorf(status.ReadOnly, "the mount is not in the process's table of mounts, and may be read-only")
+	if changes && !via.listed && (q.who.Pid == 0 || !q.privileged()) && !q.f.proofs.use(q.ino, q.now.ID) {
+		return status.Errorf(status.ReadOnly, "%s: use a varve command of the mount's version", wire.ToolRouteUnknown)
 	}
 	if q.sees.root == q.f.client.Root() {
 		q.sees.root = 0
@@ -103,10 +105,44 @@ func (q *toolQuestion) isBelow(root inode.Ino) bool {
 	return err == nil
 }
 
+// proofLife is how long a proof of a writable route is good.
+const proofLife = 10 * time.Second
+
+// proofs are the latest of these. Each is good for one question.
+type proofs struct {
+	mu   sync.Mutex
+	ring [256]proof
+	next uint8
+}
+
+type proof struct {
+	ino  inode.Ino
+	tool uint64
+	at   time.Time
+}
+
+func (p *proofs) add(ino inode.Ino, tool uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ring[p.next] = proof{ino, tool, time.Now()}
+	p.next++
+}
+
+func (p *proofs) use(ino inode.Ino, tool uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, have := range &p.ring {
+		if have.ino == ino && have.tool == tool && time.Since(have.at) < proofLife {
+			p.ring[i] = proof{}
+			return true
+		}
+	}
+	return false
+}
+
 // route is how an ioctl has come.
 type route struct {
-	found  bool // /proc shows the descriptor
-	listed bool // and its mount, unless that is detached
+	listed bool // /proc shows the descriptor and its mount
 	mount  mountInfo
 	chroot inode.Ino // the thread's root directory, if it is on the same mount
 }
@@ -127,7 +163,6 @@ func (f *fileSystem) routeOf(thread uint32, ino inode.Ino) (r route, err error) 
 	if err != nil || !f.numbering.MayShow(ino, open.number) || minor != 0 && open.device != unix.Mkdev(0, minor) {
 		return r, status.Errorf(status.Stale, "the descriptor was closed or replaced during the question")
 	}
-	r.found = true
 	if root, err := targetOf(fmt.Sprintf("/proc/%d/root", thread), minor); err == nil && root.mount == open.mount {
 		r.chroot = inode.Ino(root.number) // this directory or no inode, for which confine assumes a root
 		if root.node != 0 {

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"encoding/binary"
 	"strings"
 	"time"
 
@@ -103,6 +104,9 @@ func fit(dest, value []byte) (uint32, gofuse.Status) {
 // SetXAttr sets one attribute; the flags are those of setxattr(2).
 func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, name string, data []byte) (code gofuse.Status) {
 	defer f.meters.observe(opXattr, time.Now(), &code)
+	if name == wire.ToolRouteXattr && len(data) == 8 {
+		f.proofs.add(f.nodes.Ino(in.NodeId), binary.LittleEndian.Uint64(data))
+	}
 	if code = checkXattrName(name); code != gofuse.OK {
 		return code
 	}

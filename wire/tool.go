@@ -17,6 +17,15 @@ const (
 	ToolIoctl  = 3<<30 | ToolBuffer<<16 | 'V'<<8 | 1 // _IOWR('V', 1, char[ToolBuffer])
 )
 
+// The kernel passes an ioctl on even through a read-only bind mount. A mount that cannot tell the route of a change
+// refuses it with status.ReadOnly and the text ToolRouteUnknown. The tool then sets ToolRouteXattr on the descriptor, to
+// the ID of its frames in 8 bytes, little-endian, and asks again. That call reaches the mount only by a writable route.
+// It always fails, and stores nothing.
+const (
+	ToolRouteUnknown = "the mount cannot tell whether this process has it read-only"
+	ToolRouteXattr   = "system.varve.route"
+)
+
 // toolPiece is how many bytes of an answer go into one ToolReply.
 const toolPiece = ToolBuffer - HeaderSize - 8
 

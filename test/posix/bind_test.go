@@ -244,3 +244,23 @@ func checkConfinedLists(t *testing.T, c *confinement) error {
 	}
 	return nil
 }
+
+// TestBindMountOfUnseenCallers: a read-only bind mount holds, and a writable one works, where /proc shows no route.
+func TestBindMountOfUnseenCallers(t *testing.T) {
+	mnt := rig.Start(t, rig.Options{Servers: 1}).MountWith(t, rig.MountOptions{OwnPIDs: true}).Dir
+	write(t, mnt+"/file", "text")
+	must(t, os.Chown(mnt+"/file", 1000, 1000))
+	writable, readOnly := bind(t, mnt)+"/file", bind(t, mnt)
+	must(t, unix.Mount("", readOnly, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
+	file, seconds := open(t, readOnly+"/file", os.O_RDONLY), uint32(77)
+	for _, uid := range []int{0, 1000} {
+		err := as(uid, uid, func() error {
+			_ = unix.Fsetxattr(int(file.Fd()), wire.ToolRouteXattr, []byte{1, 0, 0, 0, 0, 0, 0, 0}, 0)
+			return askMount(file, wire.Tool{What: wire.AskSet}, wire.TreeArgs{Trash: &seconds}, &wire.GoalReply{})
+		})
+		want(t, "a change through the read-only mount", status.CodeOf(err), status.ReadOnly)
+	}
+	r, err := target(t, writable).Set(t.Context(), wire.TreeArgs{Trash: &seconds}, nil)
+	must(t, err)
+	want(t, "changed through the writable mount", r.Changed, 1)
+}
