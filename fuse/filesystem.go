@@ -106,10 +106,11 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	if code = f.permits(ctx, func() wire.Message { return &wire.Lookup{Parent: parent} }); code != gofuse.OK {
 		return code
 	}
+	shared := f.sharesNames(ctx, parent)
 	f.dirs.BeginLook(parent)
 	n, err := f.lookup(ctx, parent, name)
 	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, h, &n, name)
-	cacheable := f.dirs.EndLook(parent) && !isStandIn(h)
+	cacheable := f.dirs.EndLook(parent) && shared && !isStandIn(h)
 	code = abi.StatusOf(err)
 	switch {
 	case code == gofuse.ENOENT && n.EntryTTL > 0 && cacheable && f.dirs.Absent.Load():

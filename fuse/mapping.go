@@ -89,6 +89,17 @@ func (f *fileSystem) judge(ctx *transport.Request, check func(*permit.Judge) err
 	return abi.StatusOfInode(client.Judge(ctx, f.client, auth.Actor{User: ctx.As}, check))
 }
 
+// sharesNames reports whether the kernel may cache the names of a directory. It lets root follow every cached name, so
+// it gets none that a mapped root may not look up. Like judge, it must come first.
+func (f *fileSystem) sharesNames(ctx *transport.Request, dir inode.Ino) bool {
+	root, mapped := client.Enforced(f.client).Map(0, 0)
+	if !mapped || root.Uid == 0 || f.mapping.all != nil { // see entryTTL
+		return true
+	}
+	search := func(j *permit.Judge) error { return j.May(j.Inode(dir), inode.MayExec) }
+	return client.Judge(ctx, f.client, auth.Actor{User: root}, search) == nil
+}
+
 // permits is judge for the request that req gives.
 func (f *fileSystem) permits(ctx *transport.Request, req func() wire.Message) gofuse.Status {
 	if ctx.As.Uid == 0 && f.copies.AnyDoubted() {

@@ -69,6 +69,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 	ctx, dir := f.request(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
 	// The kernel would let a mapped caller use the names without a lookup, also in a directory that it may only read.
 	searches := f.judge(ctx, func(j *permit.Judge) error { return j.May(j.Inode(dir), inode.MayExec) }) == gofuse.OK
+	shared := f.sharesNames(ctx, dir)
 	f.dirs.BeginLook(dir)
 	// Entries are written while the listing goes on, before EndLook can tell
 	// whether they may be cached; their TTLs are taken back then.
@@ -82,7 +83,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		outdated := e.Node.AttrTTL == 0 && f.inodes.Get(e.Node.Attr.Ino) != nil
 		if off > behindDotDot && searches && !outdated &&
 			(e.Node.Attr.Kind != inode.Dir || f.listDirEntry(&in.InHeader, e.Node.Attr.Ino, e.Name)) {
-			f.fillFound(ctx, eo, &in.InHeader, &e.Node, true)
+			f.fillFound(ctx, eo, &in.InHeader, &e.Node, shared)
 			outs = append(outs, eo)
 		}
 		return true

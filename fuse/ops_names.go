@@ -26,9 +26,10 @@ func (f *fileSystem) make(cancel <-chan struct{}, h *gofuse.InHeader, m wire.Mak
 	if code = f.permitsMake(ctx, &m); code != gofuse.OK {
 		return code
 	}
+	shared := f.sharesNames(ctx, m.Parent)
 	f.dirs.BeginChange(m.Parent)
 	n, err := f.client.Make(ctx, m)
-	cacheable := f.dirs.EndChange(m.Parent)
+	cacheable := f.dirs.EndChange(m.Parent) && shared
 	if ctx.Killed() {
 		f.notify.Forget(0, state.EntryName{Dir: m.Parent, Name: m.Name})
 	}
@@ -85,9 +86,10 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 		return code
 	}
 	f.writeStores(ctx, ino)
+	shared := f.sharesNames(ctx, parent)
 	f.dirs.BeginChange(parent)
 	n, err := f.client.Link(ctx, ino, parent, name)
-	cacheable := f.dirs.EndChange(parent)
+	cacheable := f.dirs.EndChange(parent) && shared
 	if ctx.Killed() {
 		f.notify.Forget(ino, state.EntryName{Dir: parent, Name: name})
 	}
@@ -155,6 +157,7 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	if exchange {
 		f.writeStoresByName(ctx, to)
 	}
+	hides := from.Dir != to.Dir && f.sharesNames(ctx, from.Dir) != f.sharesNames(ctx, to.Dir)
 	r := f.notify.BeginRename(f.client, from, to, exchange)
 	standIn := isStandIn(&in.InHeader) || state.StandsIn(in.Newdir)
 	by := f.removers.Renaming(in.Pid, in.Uid)
@@ -162,6 +165,10 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	if code = abi.StatusOf(f.client.RenameBy(ctx, from.Dir, name, to.Dir, newName, in.Flags, &by)); code == gofuse.OK {
 		f.removers.Named(in.Pid, to.Dir)
 		f.aliases.Renamed(from, to, exchange, standIn)
+	}
+	if hides { // the kernel moves a name with its TTL
+		f.notify.Entry(to.Dir, to.Name)
+		f.notify.Entry(from.Dir, from.Name)
 	}
 	r.End(code == gofuse.OK)
 	// In these cases the kernel does not change the dentries that it keeps.

@@ -158,6 +158,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 	if code = f.permitsMake(ctx, &m); code != gofuse.OK {
 		return code
 	}
+	shared := f.sharesNames(ctx, m.Parent)
 	f.dirs.BeginChange(m.Parent)
 	n, file, err := f.client.Create(ctx, m, in.Flags|unix.O_EXCL)
 	for errors.Is(err, status.Exists) && in.Flags&unix.O_EXCL == 0 {
@@ -165,7 +166,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 			n, file, err = f.client.Create(ctx, m, in.Flags|unix.O_EXCL)
 		}
 	}
-	cacheable := f.dirs.EndChange(m.Parent)
+	cacheable := f.dirs.EndChange(m.Parent) && shared
 	if ctx.Killed() {
 		f.notify.Forget(n.Attr.Ino, state.EntryName{Dir: m.Parent, Name: name})
 		if err == nil {

@@ -42,6 +42,7 @@ func TestConfinedUsers(t *testing.T) {
 				t.Errorf("user %d reads the file of 1001: %v", uid, err)
 			}
 		}
+		checkPrivateDirectory(t, p)
 	})
 	t.Run("MapAll", func(t *testing.T) {
 		p := confined(t, "all", mappingOf(wire.MapAll))
@@ -86,6 +87,30 @@ func TestConfinedUsers(t *testing.T) {
 			args.Name = name
 			checkNarrowed(t, p, func() { c.ChangeCredential(t, args) })
 		})
+	}
+}
+
+// checkPrivateDirectory: a mapped root follows no name that the owner of a private directory has just used.
+func checkPrivateDirectory(t *testing.T, p pair) {
+	dir := p.a + "/private/"
+	must(t, errors.Join(os.Mkdir(p.b+"/private", 0o700), os.Chown(p.b+"/private", 1001, 1001)))
+	write(t, p.b+"/private/found", "text")
+	write(t, p.b+"/private/listed", "text")
+	for _, c := range []struct {
+		name string
+		use  func() error
+	}{
+		{"found", func() error { return readable(dir + "found") }},
+		{"listed", func() error { _, err := os.ReadDir(dir); return err }},
+		{"made", func() error { return os.WriteFile(dir+"made", nil, 0o644) }},
+		{"sub", func() error { return os.Mkdir(dir+"sub", 0o755) }},
+		{"link", func() error { return os.Link(dir+"made", dir+"link") }},
+		{"moved", func() error { return os.Rename(p.a+"/own", dir+"moved") }},
+		{"absent", func() error { _, _ = os.Stat(dir + "absent"); return nil }},
+	} {
+		must(t, as(1001, 1001, c.use))
+		_, err := os.Stat(dir + c.name)
+		wantDenied(t, "root's stat of "+c.name, err)
 	}
 }
 
