@@ -19,7 +19,9 @@ func ttl(d time.Duration) time.Duration { return min(max(d, 0), cache.MaxTTL) }
 // looked up again at once; the attributes keep their own TTL.
 func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *client.Node, cacheable bool) {
 	out.NodeId = f.nodes.Node(n.Attr.Ino)
-	out.Generation = abi.Generation
+	if out.NodeId != gofuse.FUSE_ROOT_ID { // with another than 0, kernels before 6.9 may give up the whole mount
+		out.Generation = abi.Generation
+	}
 	if v, ok := f.nodes.ViewFor(h.NodeId, &n.Attr); ok { // an earlier mount may have given its number to another
 		out.NodeId, out.Generation = f.nodes.Views.Answered(v, n.Attr.Ino), uint64(v.Snap)
 	}

@@ -62,6 +62,7 @@ type fileSystem struct {
 
 	direct     bool        // all handles go around the page cache
 	mapsDirect bool        // the kernel maps files that go around its page cache; set by INIT
+	killsIDs   bool        // the kernel does not say when suid and sgid have to go; set by INIT
 	probing    atomic.Bool // see probeAbsent
 	removers   removers.Table
 	retries    retry.Table

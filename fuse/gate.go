@@ -43,6 +43,9 @@ func (g *gate) passed() bool {
 
 // Admit is transport.Handler's.
 func (f *fileSystem) Admit(in, out []byte) (n int, done bool) {
+	if f.killsIDs {
+		markKill(in)
+	}
 	if f.gate.free.Load() {
 		return 0, false
 	}

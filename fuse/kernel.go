@@ -64,6 +64,7 @@ func (f *fileSystem) Negotiate(init []byte) error {
 	if len(lacks) > 0 {
 		f.log.Info("the mount is slower than with a newer kernel", "linux", release(), "why", strings.Join(lacks, "; "))
 	}
+	f.killsIDs = flags&gofuse.CAP_HANDLE_KILLPRIV_V2 == 0
 	f.mapsDirect = flags&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
 	f.notify.Dirs.Names.Store(flags&gofuse.CAP_HAS_EXPIRE_ONLY != 0)
 	if !proc.SeesCallers() {

@@ -118,7 +118,10 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, nam
 	if code = f.permitsXattr(ctx, in, name); code != gofuse.OK {
 		return code
 	}
-	kill := in.SetXAttrFlags&gofuse.SETXATTR_ACL_KILL_SGID != 0
+	kill, err := f.aclKillsSgid(ctx, in, name)
+	if err != nil {
+		return abi.StatusOfInode(err)
+	}
 	set := func() error { return f.client.SetXattr(ctx, ino, name, value, in.Flags, kill) }
 	code = abi.StatusOfInode(f.change(ctx, in.NodeId, set))
 	if ctx.Killed() {

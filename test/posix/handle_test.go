@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -89,4 +90,15 @@ func TestFileHandles(t *testing.T) {
 	if _, err := byHandle(t, part, handleOf(t, filepath.Join(b, "x")), unix.O_RDONLY|unix.O_DIRECTORY); !errors.Is(err, unix.ESTALE) {
 		t.Errorf("a directory that is not in what is mounted: %v", err)
 	}
+}
+
+// TestGenerationOfRoot: a new kernel corrects any other than 0, so only the answer itself shows it.
+func TestGenerationOfRoot(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	first, m := c.Mount(t), c.MountWith(t, rig.MountOptions{Options: "debug"})
+	must(t, os.Mkdir(first+"/export", 0o755))
+	_, err := byHandle(t, m.Dir, handleOf(t, first+"/export"), unix.O_RDONLY|unix.O_DIRECTORY)
+	must(t, err)
+	must(t, m.AwaitLog("{n1 g"))
+	want(t, "answers with generation 0", strings.Count(m.Log(), "{n1 g0"), strings.Count(m.Log(), "{n1 g"))
 }
