@@ -61,7 +61,7 @@ var tiers = [...]tier{
 // pass over it. It never has that of the living file, for which cp and diff would take it.
 func (n Numbering) Of(a *inode.Attr) uint64 {
 	if a.Ino.Snap() != 0 && a.Kind != inode.Dir {
-		return n.OfIno(a.Ino.In(max(inode.SnapID(a.Gen), 1)))
+		return n.OfIno(a.Ino.In(inode.SnapID(a.Gen)))
 	}
 	return n.OfIno(a.Ino)
 }

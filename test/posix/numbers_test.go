@@ -43,8 +43,10 @@ func TestInodeNumbers(t *testing.T) {
 	write(t, wide+"/d/sub/f", "text")
 	write(t, wide+"/d/gone", "text")
 	must(t, os.Symlink("f", wide+"/d/sub/link"))
+	removeFirst := takeSnap(t, wide+"/d", "0")
 	takeSnap(t, wide+"/d", "1")
 	takeSnap(t, wide+"/d", "2")
+	removeFirst()
 	must(t, os.Remove(wide+"/d/gone"))
 	must(t, open(t, wide+"/d", os.O_RDONLY).Sync())
 	want(t, "a number exceeds 32 bits", stat(t, wide+"/d/sub/f").Ino > math.MaxUint32, true)
@@ -61,7 +63,7 @@ func TestInodeNumbers(t *testing.T) {
 		seen := map[uint64]string{}
 		for _, name := range []string{
 			"d", "d/sub", "d/sub/f", "d/sub/link", ".trash/d", ".trash/d/gone", "d/.snapshot", "d/sub/.snapshot",
-			"d/.snapshot/1", "d/.snapshot/2", "d/.snapshot/1/sub", "d/.snapshot/1/sub/f", "d/.snapshot/1/sub/link",
+			"d/.snapshot/1", "d/.snapshot/2", "d/.snapshot/1/sub", "d/.snapshot/2/sub/f", "d/.snapshot/1/sub/link",
 		} {
 			path := filepath.Join(mnt, name)
 			var st unix.Statx_t
@@ -81,7 +83,7 @@ func TestInodeNumbers(t *testing.T) {
 			}
 			inodes[name] = ino
 		}
-		for _, name := range []string{"d/sub/f", "d/.snapshot/1/sub/f"} {
+		for _, name := range []string{"d/sub/f", "d/.snapshot/1/sub", "d/.snapshot/2/sub/f"} {
 			for _, typed := range []inode.Ino{inode.Ino(stat(t, filepath.Join(mnt, name)).Ino), inodes[name]} {
 				found, err := target(t, mnt).Paths(t.Context(), typed)
 				must(t, err)
