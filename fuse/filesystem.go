@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/removers"
 	"github.com/varvefs/varve/fuse/internal/retry"
 	"github.com/varvefs/varve/fuse/internal/rights"
+	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -91,6 +92,9 @@ func (f *fileSystem) Forget(nodeid, nlookup uint64) {
 // Lookup answers with the inode of a name. That there is none may be cached,
 // too: then it is an answer with node 0.
 func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, out *gofuse.EntryOut) (code gofuse.Status) {
+	if own := f.notify.OwnCall(h.Pid); own != nil && !self.OpensHandles() {
+		return f.lookupOwn(cancel, own, h, out)
+	}
 	defer f.meters.observe(opLookup, time.Now(), &code)
 	if len(name) > inode.NameMax {
 		return nameTooLong

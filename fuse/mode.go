@@ -21,7 +21,7 @@ var modes = []struct {
 	},
 	{
 		"revalidate", "it cannot set the times of other users' files, so it takes longer to follow their sizes",
-		"give it CAP_FOWNER", func() bool { return self.OpensHandles() && !proc.Capable(unix.CAP_FOWNER) },
+		"give it CAP_FOWNER", func() bool { return !proc.Capable(unix.CAP_FOWNER) },
 	},
 	{
 		"hidden-callers", "/proc does not show it all programs",

@@ -56,8 +56,8 @@ func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRea
 			}
 		}
 		if fresh {
-			err = f.refreshRights(ctx, h, &n.Attr)
-			return n, q.Answer(f.attrTTL(&n)), err
+			f.refreshRights(ctx, h, &n.Attr)
+			return n, q.Answer(f.attrTTL(&n)), nil
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 	a, grew, shrank := client.KnownAttr(file, within)
 	mayBypass, inTrash := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY, state.InTrash(in.NodeId)
 	h.Direct = f.direct || a.Extra&inode.NoDataCache != 0 || inTrash && mayBypass
-	if !self.OpensHandles() && !h.Ino.ReadOnly() { // nothing can lower the kernel's size, up to which it would read zeros
+	if !self.OpensHandles() && !h.Ino.ReadOnly() { // the kernel's size cannot always be lowered: it would read zeros
 		h.Direct = h.Direct || mayBypass || shrank && !h.writable()
 	}
 	first, keep := h.open.Add(&h.Handle, &cache.Opening{

@@ -14,7 +14,6 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/rights"
-	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
@@ -42,36 +41,16 @@ func (f *fileSystem) inheritedBusy(a *inode.Attr) bool {
 
 // refreshRights gives the kernel a new mode or owner of a file that is not open. Beside a writer on another mount a
 // revocation is likely to overtake the answer, and a refusal by the old copy would never reach this mount.
-func (f *fileSystem) refreshRights(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) error {
+func (f *fileSystem) refreshRights(ctx *transport.Request, h *gofuse.InHeader, a *inode.Attr) {
 	if a.Kind != inode.File || !f.copies.NeedsRefresh(a.Ino) || removedFile(a) || f.inodes.Get(a.Ino).HasHandles() {
-		return nil
-	}
-	if ctx.Waits(); !self.OpensHandles() {
-		f.copies.Refreshed(a)
-		return f.askAgain(h, a)
+		return
 	}
 	// If the caller holds the inode's lock, the refresh would follow its call, and keep the mount busy.
-	if proc.HoldsNoFileLock(h.Pid) || f.barriers.begin(h.NodeId).passed() {
+	if ctx.Waits(); proc.HoldsNoFileLock(h.Pid) || f.barriers.begin(h.NodeId).passed() {
 		if f.notify.Refresh(ctx, f.shown(h, a), h); ctx.Err() == nil {
 			f.copies.Refreshed(a)
 		}
 	}
-	return nil
-}
-
-// writtenJustNow is how old the last write may be for another one to be expected.
-const writtenJustNow = 2 * time.Second
-
-// askAgain has the kernel repeat the caller's call, if the file is being written. Nothing overtakes the next answer: an
-// inode in the table of open ones gets no notification while the kernel has nothing to forget.
-func (f *fileSystem) askAgain(h *gofuse.InHeader, a *inode.Attr) error {
-	if f.client.Now().Sub(time.Unix(0, a.Mtime)).Abs() > writtenJustNow || f.retries.Repeats(h.Pid) {
-		return nil
-	}
-	o := f.inodes.Open(a.Ino)
-	time.AfterFunc(writtenJustNow, func() { f.inodes.Close(o) })
-	f.notify.Data(a.Ino)
-	return status.Stale
 }
 
 // recheck runs check by the current attributes.

@@ -73,6 +73,18 @@ func (f *fileSystem) answerOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofu
 	return gofuse.OK
 }
 
+// lookupOwn answers the LOOKUP of such a call with its file. The kernel keeps neither the name nor the attributes.
+func (f *fileSystem) lookupOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofuse.InHeader, out *gofuse.EntryOut) gofuse.Status {
+	n, err := f.client.GetAttr(f.request(cancel, h), c.Ino())
+	if err != nil {
+		return abi.StatusOfInode(err)
+	}
+	f.notify.Overtake(c.Ino())
+	out.NodeId, out.Generation = f.nodes.Node(c.Ino()), abi.Generation
+	abi.FillAttr(&out.Attr, f.shown(&c.Asker, &n.Attr), f.numbering)
+	return gofuse.OK
+}
+
 // How often followSizes looks at a file, and how long it pauses after each request to a master.
 const (
 	followEvery = time.Second

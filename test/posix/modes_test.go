@@ -46,6 +46,9 @@ func TestSlowerModes(t *testing.T) {
 			t.Run(name+"/TruncationAfterAppend", func(t *testing.T) { testTruncationAfterAppend(t, p) })
 		}
 	}
+	t.Run("RefreshByName", func(t *testing.T) {
+		testModeBesideWriter(t, pair{c.MountWith(t, rig.MountOptions{Lacks: few[:1]}).Dir, there})
+	})
 }
 
 // A truncation to a size that the kernel has had is not taken for the rollback of a failed write.

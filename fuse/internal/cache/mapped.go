@@ -32,13 +32,13 @@ func (n *Invalidator) WriteDirty(o *Inode) error {
 	return unix.Close(fd)
 }
 
-// openForReading finds the file as an OwnCall does. The requests of the open itself are answered like a program's.
+// openForReading finds the file by its handle, as an OwnCall. The requests of the open itself are answered like a program's.
 func (n *Invalidator) openForReading(o *Inode) (fd int, err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	thread := uint32(unix.Gettid())
 	n.own.set(thread, new(OwnCall))
-	file, err := n.find(o)
+	file, err := n.mount().Open(n.nodes.Node(o.ino))
 	if n.own.set(thread, nil); err != nil {
 		return 0, err
 	}

@@ -2,6 +2,7 @@ package cache
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/self"
+	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -132,10 +134,46 @@ func (o *Inode) AwaitOwnCalls(ctx context.Context, fh uint64, begun func()) {
 	}
 }
 
-// find opens a file with O_PATH. Its thread must be among the ownCalls.
-func (n *Invalidator) find(o *Inode) (self.File, error) {
-	store := n.Inodes.Store
-	return self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.Open(n.nodes.Node(o.ino))
+func (n *Invalidator) mount() self.Mount {
+	return self.Mount{Dir: n.Inodes.Store.Mountpoint(), Connection: n.Inodes.Store.Mount.Connection}
+}
+
+// Ino is the file of the call.
+func (c *OwnCall) Ino() inode.Ino { return c.o.ino }
+
+var errRootLocked = errors.New("the mount's top directory is locked")
+
+// find opens the file of a call. Without handles it looks a name up, and gives up if that waits for the root's lock,
+// whose holder may be waiting for the call.
+func (n *Invalidator) find(c *OwnCall) (self.File, error) {
+	node := n.nodes.Node(c.o.ino)
+	if self.OpensHandles() || c.o.ino.ReadOnly() {
+		return n.mount().Open(node)
+	}
+	var file self.File
+	var err error
+	seen, found := make(chan uint32), make(chan struct{})
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		defer close(found)
+		thread := uint32(unix.Gettid())
+		n.own.set(thread, c)
+		defer n.own.set(thread, nil)
+		seen <- proc.OwnThread()
+		file, err = n.mount().Lookup(node)
+	}()
+	for thread := <-seen; !timeout.Within(nearPatience, found); {
+		if proc.Blocked(thread) {
+			go func() {
+				if <-found; err == nil {
+					file.Close()
+				}
+			}()
+			return 0, errRootLocked
+		}
+	}
+	return file, err
 }
 
 func (n *Invalidator) call(c *OwnCall) error {
@@ -144,9 +182,9 @@ func (n *Invalidator) call(c *OwnCall) error {
 	o, thread := c.o, uint32(unix.Gettid())
 	n.own.set(thread, c)
 	defer n.own.set(thread, nil)
-	file, err := n.find(o)
+	file, err := n.find(c)
 	if err != nil {
-		if self.OpensHandles() { // else the mount has logged its mode
+		if err != errRootLocked && !o.ino.ReadOnly() {
 			n.own.warned.Do(func() {
 				n.log.Warn("cannot open a file of this mount, to correct its size in the kernel", "inode", o.ino, "err", err)
 			})

@@ -168,10 +168,15 @@ func (n *Invalidator) PrepareEntry(a *inode.Attr, made bool) (harmless bool) {
 		o.size.Forget()
 	}
 	o.mu.Unlock()
-	if !harmless { // for an inode that is open this never waits
-		_ = n.send(new(notify.Sender), notify.EncodeInode(n.nodes.Node(a.Ino), -1, notify.WholeFile))
+	if !harmless {
+		n.Overtake(a.Ino)
 	}
 	return harmless
+}
+
+// Overtake makes the kernel discard the attributes of the answers under way. For an inode that is open it never waits.
+func (n *Invalidator) Overtake(ino inode.Ino) {
+	_ = n.send(new(notify.Sender), notify.EncodeInode(n.nodes.Node(ino), -1, notify.WholeFile))
 }
 
 // PrepareRead precedes the answer to a READ that has fetched so many bytes. Unless they are fresh they must be fetched

@@ -1,8 +1,9 @@
 // Package self lets a mount make system calls on its own files. That is the only way to read the size which the kernel
-// keeps, and to make it take a smaller one. Package cache calls it. It has no state.
+// keeps, and to make it take a smaller one. Package cache calls it.
 package self
 
 import (
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -39,19 +40,41 @@ var OpensHandles = sync.OnceValue(func() bool {
 	return err == unix.ESTALE
 })
 
+// top opens the mount's root with O_PATH. That asks no other file system that is there, nor autofs.
+func (m Mount) top() (int, error) {
+	fd, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err == nil && !m.has(fd) {
+		File(fd).Close()
+		return 0, errCovered
+	}
+	return fd, err
+}
+
+// namePrefix begins the names of Lookup, which no file has.
+var namePrefix = ".varve-" + rand.Text()
+
+// Lookup finds a node by a name in the root, which the mount must answer for this thread alone. The kernel may wait for
+// the root's lock.
+func (m Mount) Lookup(node uint64) (File, error) {
+	top, err := m.top()
+	if err != nil {
+		return 0, err
+	}
+	defer File(top).Close()
+	fd, err := unix.Openat(top, fmt.Sprint(namePrefix, node), unix.O_PATH|unix.O_CLOEXEC, 0)
+	return File(fd), err
+}
+
 // Open finds a node by its file handle.
 func (m Mount) Open(node uint64) (File, error) {
 	if !OpensHandles() {
 		return 0, unix.EPERM
 	}
-	top, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0) // asks no other file system that is there, nor autofs
+	top, err := m.top()
 	if err != nil {
 		return 0, err
 	}
 	defer File(top).Close()
-	if !m.has(top) {
-		return 0, errCovered
-	}
 	root, err := unix.Openat(top, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
