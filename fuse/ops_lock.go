@@ -114,7 +114,7 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	}
 	locked := state.Range{First: l.Start, Last: l.End}
 	if l.Type != wire.LockWrite && h.open.Locks.Exclusive(who, locked) {
-		f.writeDirty(ctx, h)
+		f.writeOwnStores(ctx, h, in.Pid)
 	}
 	_, err := h.file.Lock(ctx, l)
 	if err == nil && l.Type == wire.LockWrite {

@@ -18,7 +18,7 @@ func TestInterruptedUnlockWaitsForMappedPages(t *testing.T) {
 		interrupt()
 		returned := make(chan struct{})
 		go func() {
-			f.writeDirty(ctx, &handle{open: f.inodes.Get(2)})
+			f.writeOwnStores(ctx, &handle{open: f.inodes.Get(2)}, 0)
 			close(returned)
 		}()
 		synctest.Wait()

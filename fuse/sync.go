@@ -10,9 +10,9 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
 )
 
 // syncing is the state of the calls that sync more than fsync(2) of a file does.
@@ -43,13 +43,13 @@ func (f *fileSystem) SyncFS(h *gofuse.InHeader) (code gofuse.Status) {
 // syncRoot is fsync(2) of the mount's root, which stands in for syncfs(2) on kernels that do not pass that on.
 func (f *fileSystem) syncRoot(ctx context.Context, root *client.Dir) error {
 	client.Waits(ctx)
-	f.eachMappable(ctx, func(h *handle) { f.writeDirty(ctx, h) })
+	f.writePages(ctx)
 	return cmp.Or(f.syncAll(ctx, &f.syncing.root), root.Sync(ctx))
 }
 
 func (f *fileSystem) syncAll(ctx context.Context, cursor *client.SyncCursor) error {
-	for _, h := range f.mappable() {
-		h.open.Settled(ctx)
+	for _, o := range f.mappable() {
+		o.Settled(ctx)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -57,18 +57,25 @@ func (f *fileSystem) syncAll(ctx context.Context, cursor *client.SyncCursor) err
 	return f.client.SyncAll(ctx, cursor)
 }
 
-// writeDirty hands what programs have stored into mappings of a file to the client. The pages stay cached.
-func (f *fileSystem) writeDirty(ctx context.Context, h *handle) {
+// writeOwnStores hands what a thread's process has stored into its mappings of a file to the client, for the next holder
+// of its lock. The kernel writes such pages when it drops them; /proc spares those that the process has not mapped.
+func (f *fileSystem) writeOwnStores(ctx context.Context, h *handle, thread uint32) {
 	if h.open.MayBeDirty() {
 		client.Waits(ctx)
-		if err := f.notify.WriteDirty(h.open); err != nil {
-			h.Fail(status.Errorf(status.IO, "changed pages of a mapping were not written: %v", err))
+		mappings, err := proc.Mappings(thread, f.store.Mount.Connection)
+		if err != nil {
+			f.notify.Pages(h.open, cache.WholeInode)
+		}
+		for _, m := range mappings {
+			if f.numbering.MayShow(h.Ino, m.Ino) {
+				f.notify.Pages(h.open, cache.Span{Off: m.Off, End: m.End})
+			}
 		}
 	}
 	h.open.Stored(context.WithoutCancel(ctx)) // an interrupted SETLKW gives the lock up all the same
 }
 
-// writeStores is writeDirty ahead of a new name. The kernel holds the file's lock for that, so the pages are dropped.
+// writeStores hands what any process has stored into mappings of a file to the client, ahead of a new name.
 func (f *fileSystem) writeStores(ctx context.Context, ino inode.Ino) {
 	o := f.inodes.Get(ino)
 	if o == nil {

@@ -103,19 +103,18 @@ func (s *Server) Abort() error {
 // mappedPatience is how long Abort waits for the pages of mappings, unless a limit of the credential holds them back.
 const mappedPatience = 10 * time.Second
 
-// mappable has a handle of each open file whose pages programs may have changed in memory.
-func (f *fileSystem) mappable() map[inode.Ino]*handle {
-	files := map[inode.Ino]*handle{}
+// mappable lists the open files whose pages programs may have changed in memory.
+func (f *fileSystem) mappable() map[inode.Ino]*cache.Inode {
+	files := map[inode.Ino]*cache.Inode{}
 	for _, h := range f.open.all() {
 		if !h.Dir && h.mappable() {
-			files[h.Ino] = h
+			files[h.Ino] = h.open
 		}
 	}
 	return files
 }
 
-// writeMapped has the kernel drop the pages of those files, before which it writes the changed ones. That needs no path
-// to the mount.
+// writeMapped is writePages with a time limit.
 func (s *Server) writeMapped() {
 	ctx, stop := context.WithTimeout(s.fs.ctx, mappedPatience)
 	defer stop()
@@ -130,23 +129,24 @@ func (s *Server) writeMapped() {
 	meminfo, _ := os.ReadFile("/proc/meminfo")
 	ctx, cancel := context.WithTimeout(ctx, mappedLongest(string(meminfo)))
 	defer cancel()
-	s.fs.eachMappable(ctx, func(h *handle) { <-s.fs.notify.Drop(h.open, cache.WholeInode).Done })
+	s.fs.writePages(ctx)
 }
 
-// eachMappable calls write for those files, and returns when the client has their pages, or ctx ends.
-func (f *fileSystem) eachMappable(ctx context.Context, write func(*handle)) {
+// writePages has the kernel drop the pages of those files, before which it writes the changed ones. Unlike syncfs(2)
+// that needs no path to the mount.
+func (f *fileSystem) writePages(ctx context.Context) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var all sync.WaitGroup
-	threads := make(chan struct{}, 64) // each call may keep one
-	for _, h := range f.mappable() {
+	threads := make(chan struct{}, 64) // each drop may keep one
+	for _, o := range f.mappable() {
 		all.Go(func() {
 			threads <- struct{}{}
 			if ctx.Err() == nil {
-				write(h)
+				<-f.notify.Drop(o, cache.WholeInode).Done
 			}
 			<-threads
-			h.open.Settled(ctx)
+			o.Settled(ctx)
 		})
 	}
 	go func() {
@@ -160,8 +160,8 @@ func (f *fileSystem) eachMappable(ctx context.Context, write func(*handle)) {
 // dirty, so a file counts if it has pages, and a process that /proc shows has mapped it shared.
 func (s *Server) findUnwritten() {
 	mapped := sync.OnceValue(func() map[uint64]bool { return proc.MappedShared(s.fs.store.Mount.Connection) })
-	for ino, h := range s.fs.mappable() {
-		if pages, postponed := h.open.Unwritten(); postponed || pages && mapped()[s.fs.numbering.OfIno(ino)] {
+	for ino, o := range s.fs.mappable() {
+		if pages, postponed := o.Unwritten(); postponed || pages && mapped()[s.fs.numbering.OfIno(ino)] {
 			s.unwritten = append(s.unwritten, ino)
 		}
 	}

@@ -54,20 +54,21 @@ func testMappedUnderLock(t *testing.T, p pair) {
 	}
 }
 
-// An unlock drops no page.
+// An unlock drops no page that is not mapped shared, as of SQLite, or was locked only for reading.
 func testUnlockKeepsPages(t *testing.T, p pair) {
 	for name, way := range map[string]struct {
-		protection int
-		lock       int16
+		sharing int
+		lock    int16
 	}{
-		"read-only mapping": {unix.PROT_READ, unix.F_WRLCK},
-		"write lock":        {unix.PROT_READ | unix.PROT_WRITE, unix.F_WRLCK},
-		"read lock":         {unix.PROT_READ | unix.PROT_WRITE, unix.F_RDLCK},
+		"private mapping": {unix.MAP_PRIVATE, unix.F_WRLCK},
+		"read lock":       {unix.MAP_SHARED, unix.F_RDLCK},
 	} {
 		a, _ := p.at(name)
 		write(t, a, strings.Repeat("x", os.Getpagesize()))
 		f := open(t, a, os.O_RDWR)
-		memory := mapPage(t, f, 0, way.protection)
+		memory, err := unix.Mmap(int(f.Fd()), 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, way.sharing)
+		must(t, err)
+		t.Cleanup(func() { must(t, unix.Munmap(memory)) })
 		must(t, setRecord(unix.F_WRLCK, 100, 1)(f))
 		var cached [1]byte
 		for try := 0; try < 10 && cached[0]&1 == 0; try++ { // the kernel may evict a page at any time

@@ -132,6 +132,14 @@ func (o *Inode) MayBeMapped() bool {
 	return o.size.Mappable > 0
 }
 
+// MayBeDirty says whether the kernel may have pages that were changed through a mapping. It does not tell which.
+func (o *Inode) MayBeDirty() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	_, size := o.size.Bounds()
+	return o.size.Mappable > 0 && size > 0 && !o.saved.empty && (o.handles.cached > 0 || o.pages.used)
+}
+
 // Unwritten says whether the kernel may have pages, and whether it has written some that the client does not have.
 func (o *Inode) Unwritten() (pages, postponed bool) {
 	o.mu.Lock()

@@ -39,7 +39,6 @@ type OwnCall struct {
 type ownCalls struct {
 	mu       sync.RWMutex
 	byThread map[uint32]*OwnCall
-	closing  atomic.Int32 // calls of WriteDirty
 	warned   sync.Once
 }
 
@@ -54,7 +53,7 @@ func (n *Invalidator) OwnCall(thread uint32) *OwnCall {
 func (n *Invalidator) Calling() bool {
 	n.own.mu.RLock()
 	defer n.own.mu.RUnlock()
-	return len(n.own.byThread) > 0 || n.own.closing.Load() > 0
+	return len(n.own.byThread) > 0
 }
 
 func (t *ownCalls) set(thread uint32, c *OwnCall) {

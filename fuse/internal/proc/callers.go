@@ -1,6 +1,8 @@
 package proc
 
 import (
+	"os"
+	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -31,3 +33,9 @@ func inNamespace(kind string, number uint64) bool {
 	}
 	return st.Ino == number
 }
+
+// isOwn says whether /proc is that of this process's PID namespace, whose numbers the requests have.
+var isOwn = sync.OnceValue(func() bool {
+	self, _ := os.Readlink("/proc/self")
+	return self == strconv.Itoa(os.Getpid())
+})

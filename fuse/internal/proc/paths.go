@@ -1,9 +1,7 @@
 package proc
 
 import (
-	"os"
 	"slices"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 )
@@ -31,7 +29,7 @@ var pathlessCalls = []int64{unix.SYS_FCHMOD, unix.SYS_FCHOWN, unix.SYS_FSETXATTR
 
 // CallOf looks at a thread that waits for the mount.
 func CallOf(thread uint32) Call {
-	if own, _ := os.Readlink("/proc/self"); own != strconv.Itoa(os.Getpid()) { // it is that of another PID namespace
+	if !isOwn() {
 		return Unknown
 	}
 	return callIn(SyscallOf(thread))

@@ -131,11 +131,6 @@ func (f File) SetAttr() error {
 	return unix.UtimesNanoAt(unix.AT_FDCWD, f.path(), times, 0)
 }
 
-// Reopen opens it for reading. It does not wait for the holder of a lease.
-func (f File) Reopen() (fd int, err error) {
-	return unix.Open(f.path(), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-}
-
 func (f File) path() string { return fmt.Sprintf("/proc/self/fd/%d", f) }
 
 // Close closes it.
