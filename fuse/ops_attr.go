@@ -96,7 +96,7 @@ func (f *fileSystem) awaitNames(ctx *transport.Request, dir inode.Ino) (err erro
 		if call = proc.CallOf(ctx.Thread); call == proc.Repeatable && !f.retries.Repeats(ctx.Thread) {
 			err = status.Stale
 		}
-		return err != nil || call == proc.Pathless
+		return call == proc.Repeatable || call == proc.Pathless // a second attempt trusts no cached name
 	})
 	if ranOut && call == proc.Unknown && f.dirs.TTL() == cache.MaxTTL {
 		f.dirs.Shorten(true)
