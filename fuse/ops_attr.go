@@ -90,17 +90,18 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client
 
 // awaitNames keeps a caller from the outdated names in a directory. To wait is always right, but takes the names' whole
 // TTL if the caller holds the directory's lock. /proc saves that time: ESTALE makes the kernel give the lock up.
+// The second attempt looks every name up, and so need not wait.
 func (f *fileSystem) awaitNames(ctx *transport.Request, dir inode.Ino) (err error) {
 	call := proc.Other
 	ranOut := f.dirs.AwaitExpired(ctx, dir, func() bool {
 		if call = proc.CallOf(ctx.Thread); call == proc.Repeatable && !f.retries.Repeats(ctx.Thread) {
 			err = status.Stale
 		}
-		return call == proc.Repeatable || call == proc.Pathless // a second attempt trusts no cached name
+		return call == proc.Repeatable || call == proc.Pathless
 	})
 	if ranOut && call == proc.Unknown && f.dirs.TTL() == cache.MaxTTL {
 		f.dirs.Shorten(true)
-		f.log.Info("a caller that /proc does not show has waited for a directory: the kernel now caches names only briefly")
+		f.log.Info("a caller that /proc does not show has had to wait: the kernel now caches names only briefly")
 	}
 	return err
 }

@@ -55,8 +55,9 @@ func whileReplaced(t *testing.T, a, b string, create func(path string) error, ca
 	for i := range 2 {
 		replacers.Go(func() {
 			for range replacements {
-				if next := fmt.Sprint(a, i); create(next) != nil || unix.Rename(next, a) != nil {
-					t.Errorf("%s cannot be replaced", a)
+				next := fmt.Sprint(a, i)
+				if err := errors.Join(create(next), unix.Rename(next, a)); err != nil {
+					t.Errorf("%s cannot be replaced: %v", a, err)
 				}
 			}
 		})
