@@ -10,17 +10,18 @@ import (
 // givenName is a name with its file.
 type givenName struct {
 	wire.LostName
-	ino inode.Ino
+	ino inode.Ino // 0: it was renamed, and no change tells which file it is
 }
 
 // namesGiven lists the names that a series of changes would have left behind.
 func namesGiven(changes []wire.Message) (names []givenName) {
 	at := map[wire.LostName]int{}
-	take := func(n wire.LostName) {
+	take := func(n wire.LostName) (ino inode.Ino) {
 		if i, ok := at[n]; ok {
-			names[i] = givenName{}
+			ino, names[i] = names[i].ino, givenName{}
 			delete(at, n)
 		}
+		return ino
 	}
 	give := func(n wire.LostName, ino inode.Ino) {
 		take(n)
@@ -33,8 +34,7 @@ func namesGiven(changes []wire.Message) (names []givenName) {
 		case *wire.Link:
 			give(wire.LostName{Dir: m.Parent, Name: m.Name}, m.Ino)
 		case *wire.Rename:
-			take(wire.LostName{Dir: m.Parent, Name: m.Name})
-			give(wire.LostName{Dir: m.NewParent, Name: m.NewName}, m.Ino)
+			give(wire.LostName{Dir: m.NewParent, Name: m.NewName}, take(wire.LostName{Dir: m.Parent, Name: m.Name}))
 		case *wire.Remove:
 			take(wire.LostName{Dir: m.Parent, Name: m.Name})
 		}
