@@ -47,7 +47,7 @@ func (f *fileSystem) refreshRights(ctx *transport.Request, h *gofuse.InHeader, a
 	}
 	// If the caller holds the inode's lock, the refresh would follow its call, and keep the mount busy.
 	if ctx.Waits(); proc.HoldsNoFileLock(h.Pid) || f.barriers.begin(h.NodeId).passed() {
-		if f.notify.Refresh(ctx, f.shown(h, a), h); ctx.Err() == nil {
+		if again := f.notify.Refresh(ctx, f.shown(h, a), h); !again {
 			f.copies.Refreshed(a)
 		}
 	}

@@ -248,21 +248,26 @@ func (c *OwnCall) busy() bool {
 // blocked says whether it waits for the inode's lock.
 func (c *OwnCall) blocked() bool { return !c.sealed.Load() && !c.busy() && !c.sealed.Load() }
 
-// Refresh makes the kernel take the attributes of a file, which need not be open, unless the asker holds its lock. Where
-// the mount may not set the file's times, it revalidates until the kernel has the mode and owner.
-func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofuse.InHeader) {
+// Refresh makes the kernel take the attributes of a file, which need not be open, unless the asker holds its lock.
+// Where the mount may not set the file's times, it revalidates until the kernel has the mode and owner. It reports
+// whether it was held up, so that it is worth another try.
+func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofuse.InHeader) (again bool) {
 	o, a := n.Inodes.Open(attr.Ino), attrOf(attr)
 	defer n.Inodes.Close(o)
 	q := &Question{Asker: asker, o: o}
 	if n.refreshFor(ctx, q, a) != nil || q.queued != nil || q.size.IsReady() { // the request meets the end of ctx, too
-		return
+		return ctx.Err() != nil
 	}
 	for range isize.Attempts {
 		c := n.startCall(o, isize.Revalidation, asker)
-		if pollUntil(ctx, c.done, c.over) != nil || c.err != nil || c.left == a.Access {
-			return
+		if pollUntil(ctx, c.done, c.over) != nil {
+			return true
+		}
+		if c.err != nil || c.left == a.Access {
+			return c.err == errRootLocked
 		}
 	}
+	return false
 }
 
 // refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold
