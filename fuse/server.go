@@ -134,11 +134,17 @@ func (cfg *Config) complete() *options.Options {
 }
 
 // Accepts refuses the first client of a mount that Config.MapAll has wrongly made without the kernel's checks.
+// Otherwise the mount takes the mapped user from that client.
 func (s *Server) Accepts(c *client.Client) error {
-	if m, rule := s.fs.store.Mount, c.Rule(); m.Root.Load() == 0 && m.MapsAll && (rule == nil || rule.MapAll == nil) {
+	m, rule := s.fs.store.Mount, c.Rule()
+	if m.Root.Load() != 0 || !m.MapsAll {
+		return nil
+	}
+	if rule == nil || rule.MapAll == nil {
 		return errors.New("it was made for a rule that maps all users, as the last mount here had, and has got another; " +
 			"mount it again")
 	}
+	m.MapUid, m.MapGid, *s.fs.mapping.all = rule.MapAll.Uid, rule.MapAll.Gid, *rule.MapAll
 	return nil
 }
 

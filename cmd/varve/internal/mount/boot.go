@@ -45,7 +45,9 @@ func (j *job) noteMapAll(cl *client.Client) {
 	switch rule := cl.Rule(); {
 	case j.Mount.State == "":
 	case rule != nil && rule.MapAll != nil:
-		_ = os.WriteFile(j.mapsAllFile(), fmt.Appendf(nil, "%d:%d\n", rule.MapAll.Uid, rule.MapAll.Gid), 0o600)
+		if last := j.lastMapAll(); last == nil || *last != *rule.MapAll { // an exit can cut the write short
+			_ = os.WriteFile(j.mapsAllFile(), fmt.Appendf(nil, "%d:%d\n", rule.MapAll.Uid, rule.MapAll.Gid), 0o600)
+		}
 	default:
 		_ = os.Remove(j.mapsAllFile())
 	}
