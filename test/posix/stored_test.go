@@ -56,7 +56,9 @@ func eachCall(t *testing.T, p pair, pattern string, test func(t *testing.T, r *c
 func TestFailedWriteCutsNothing(t *testing.T) {
 	visibleAndHidden(t, func(t *testing.T, p pair, _ bool) {
 		quota := wire.QuotaArgs{Of: wire.QuotaOfDir, Hard: map[string]*uint64{"length": new(uint64(calls.QuotaLength))}}
-		must(t, askMount(open(t, p.a, os.O_RDONLY), wire.Tool{What: wire.AskSetQuota}, quota, &wire.QuotaInfo{}))
+		dir := open(t, p.a, os.O_RDONLY)
+		_ = unix.Fsetxattr(int(dir.Fd()), wire.ToolRouteXattr, []byte{1, 0, 0, 0, 0, 0, 0, 0}, 0) // the question tells
+		must(t, askMount(dir, wire.Tool{What: wire.AskSetQuota}, quota, &wire.QuotaInfo{}))
 		eachCall(t, p, "EDQUOT|EFAULT", func(t *testing.T, r *calls.Row, a, b *calls.File) {
 			must(t, appendText(b.Path, "synced", os.O_SYNC))
 			_, err := a.Do(r, calls.Args{N: 4096})

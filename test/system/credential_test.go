@@ -39,7 +39,7 @@ func TestHostWithOnlyACredential(t *testing.T) {
 	if !strings.Contains(out, "render is not for this address, which the master sees as ") {
 		t.Error(out)
 	}
-	a.sh(program + " status >/mnt/status; grep 'render *10.77.2.2$' /mnt/status; " +
+	a.sh(program + " status >/mnt/status; grep -w 'render *10.77.2.2' /mnt/status; " +
 		"grep '^render .* 10.77.2.1 *1 *is not for this address' /mnt/status")
 }
 
