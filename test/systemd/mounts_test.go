@@ -143,7 +143,8 @@ timeout 30 sh -c 'until varve events | grep "files-lost-writes.*/d/renamed"; do 
 // TestPowerCutNamesFiles: the file that a client was writing is named, though its next mount ends the old session.
 func TestPowerCutNamesFiles(t *testing.T) {
 	server, client := serverAndClient(t)
-	client.Run(`systemctl enable --now varve-mount@mnt-varve; sync
+	client.Run(`systemctl enable --now varve-mount@mnt-varve
+sleep 1; sync # as the kernel does in half a minute; the mount writes its state in the background
 systemd-run sh -c 'while sleep .1; do echo line; done > /mnt/varve/log'; sleep 2`)
 	client.Cut()
 	client.Boot()
