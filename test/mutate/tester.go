@@ -97,6 +97,7 @@ func (t *tester) run(ctx context.Context, mutant string, tests []string) (*failu
 	}
 	c.Dir, c.WaitDelay = tests[0], time.Second
 	c.Env = append(os.Environ(), selector+"="+mutant, "TMPDIR="+t.dir, "RAPID_NOFAILFILE=true")
+	c.Env = append(c.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+t.overlay) // for a program that a test builds
 	out, err := c.CombinedOutput()
 	if err == nil || ctx.Err() != nil {
 		return nil, ctx.Err()
