@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
-	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
@@ -45,10 +44,10 @@ func (n *Invalidator) Uses(ino inode.Ino) (uses, sure bool) {
 func (n *Invalidator) RevalidateRoot(asker *gofuse.InHeader) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	thread, store := uint32(unix.Gettid()), n.Inodes.Store
+	thread := uint32(unix.Gettid())
 	n.own.set(thread, &OwnCall{Asker: *asker})
 	defer n.own.set(thread, nil)
-	_, _ = self.Mount{Dir: store.Mountpoint(), Connection: store.Mount.Connection}.StatRoot(unix.AT_STATX_FORCE_SYNC)
+	_, _ = n.mount().StatRoot(unix.AT_STATX_FORCE_SYNC)
 }
 
 // Probe finds out whether the kernel has a dentry, by expiring it. The answer is ENOENT if there is none. Linux takes

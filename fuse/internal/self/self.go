@@ -90,14 +90,11 @@ func (m Mount) Open(node uint64) (File, error) {
 
 // StatRoot is statx(2) of the mount's root. how is AT_STATX_DONT_SYNC or AT_STATX_FORCE_SYNC.
 func (m Mount) StatRoot(how int) (unix.Statx_t, error) {
-	top, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0)
+	top, err := m.top()
 	if err != nil {
 		return unix.Statx_t{}, err
 	}
 	defer File(top).Close()
-	if !m.has(top) {
-		return unix.Statx_t{}, errCovered
-	}
 	return File(top).stat(how)
 }
 
@@ -128,10 +125,8 @@ func (f File) GetAttr() error {
 // SetAttr makes the kernel send a SETATTR. It names the access time, which does no harm if a successor carries it out.
 func (f File) SetAttr() error {
 	times := []unix.Timespec{{Nsec: unix.UTIME_NOW}, {Nsec: unix.UTIME_OMIT}}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, f.path(), times, 0)
+	return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", f), times, 0)
 }
-
-func (f File) path() string { return fmt.Sprintf("/proc/self/fd/%d", f) }
 
 // Close closes it.
 func (f File) Close() { _ = unix.Close(int(f)) }
