@@ -144,7 +144,8 @@ timeout 30 sh -c 'until varve events | grep "files-lost-writes.*/d/renamed"; do 
 func TestPowerCutNamesFiles(t *testing.T) {
 	server, client := serverAndClient(t)
 	client.Run(`systemctl enable --now varve-mount@mnt-varve
-sleep 1; sync # as the kernel does in half a minute; the mount writes its state in the background
+timeout 30 sh -c 'until od -An -j16 -N8 -tu8 /var/lib/varve/mount/*.intents | grep "[1-9]"; do sleep .1; done' # the session
+sync # as the kernel does in half a minute
 systemd-run sh -c 'while sleep .1; do echo line; done > /mnt/varve/log'; sleep 2`)
 	client.Cut()
 	client.Boot()
