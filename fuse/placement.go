@@ -48,7 +48,7 @@ func (p *placement) doubts(h *handle, in *gofuse.WriteIn, appends bool) bool {
 	if appends {
 		return shared || off != size
 	}
-	low, high := h.open.LockedSize()
+	low, high := h.open.Size().LockedBounds()
 	if off < low || off > high && !isDirect(in) { // the parts of a direct write come in any order
 		return false
 	}

@@ -47,7 +47,7 @@ func (f *fileSystem) refuseOldSize(ctx *transport.Request, in *gofuse.SetAttrIn,
 		return nil
 	}
 	size := int64(in.Size)
-	if low, high := h.open.LockedSize(); f.barriers.work(in.NodeId) && size < h.open.Passed() || size < low || size > high {
+	if low, high := h.open.Size().LockedBounds(); f.barriers.work(in.NodeId) && size < h.open.Size().Passed() || size < low || size > high {
 		return nil
 	}
 	n, err := f.client.GetAttr(ctx, h.Ino)
@@ -71,7 +71,7 @@ func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader
 	if !o.HasHandles() || h.Pid != 0 && proc.SeesCallers() {
 		return
 	}
-	if low, _ := o.LockedSize(); max(low, o.Passed()) >= int64(a.Size) {
+	if low, _ := o.Size().LockedBounds(); max(low, o.Size().Passed()) >= int64(a.Size) {
 		return
 	}
 	if _, known := proc.TruncatesInWrite(h.Pid); known {
@@ -136,9 +136,7 @@ func (t *failedWrites) over() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, w := range t.m {
-		select {
-		case <-w.call.Done:
-		default:
+		if !w.call.Over() {
 			return false
 		}
 	}

@@ -36,7 +36,12 @@ func (f *fileSystem) needsNoMaster(h *gofuse.InHeader) bool {
 
 // cachedRoot makes an echo. It fails if the mount has left its mount point; umount(8) goes on after an error.
 func (f *fileSystem) cachedRoot() (inode.Attr, error) {
-	st, err := self.Mount{Dir: f.dir, Connection: f.store.Mount.Connection}.StatRoot(unix.AT_STATX_DONT_SYNC)
+	var st unix.Statx_t
+	root, err := self.Mount{Dir: f.dir, Connection: f.store.Mount.Connection}.Open(gofuse.FUSE_ROOT_ID, false)
+	if err == nil {
+		defer root.Close()
+		st, err = root.Stat(unix.AT_STATX_DONT_SYNC)
+	}
 	if err != nil {
 		return inode.Attr{}, status.IO
 	}

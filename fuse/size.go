@@ -75,12 +75,12 @@ func (f *fileSystem) answerOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofu
 
 // lookupOwn answers the LOOKUP of such a call with its file. The kernel keeps neither the name nor the attributes.
 func (f *fileSystem) lookupOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofuse.InHeader, out *gofuse.EntryOut) gofuse.Status {
-	n, err := f.client.GetAttr(f.request(cancel, h), c.Ino())
+	n, err := f.client.GetAttr(f.request(cancel, h), c.Ino)
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
-	f.notify.Overtake(c.Ino())
-	out.NodeId, out.Generation = f.nodes.Node(c.Ino()), abi.Generation
+	f.notify.Overtake(c.Ino)
+	out.NodeId, out.Generation = f.nodes.Node(c.Ino), abi.Generation
 	abi.FillAttr(&out.Attr, f.shown(&c.Asker, &n.Attr), f.numbering)
 	return gofuse.OK
 }

@@ -1,11 +1,9 @@
 package cache
 
 import (
-	"runtime"
 	"sync/atomic"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -42,12 +40,12 @@ func (n *Invalidator) Uses(ino inode.Ino) (uses, sure bool) {
 
 // RevalidateRoot makes the kernel ask for the root's attributes, as an OwnCall.
 func (n *Invalidator) RevalidateRoot(asker *gofuse.InHeader) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	thread := uint32(unix.Gettid())
-	n.own.set(thread, &OwnCall{Asker: *asker})
-	defer n.own.set(thread, nil)
-	_, _ = n.mount().StatRoot(unix.AT_STATX_FORCE_SYNC)
+	n.onThread(&OwnCall{Ino: n.nodes.Root(), Asker: *asker, o: new(Inode)}, func(_, _ uint32) {
+		if root, err := n.Inodes.Host.Open(gofuse.FUSE_ROOT_ID, false); err == nil {
+			_ = root.GetAttr()
+			root.Close()
+		}
+	})
 }
 
 // Probe finds out whether the kernel has a dentry, by expiring it. The answer is ENOENT if there is none. Linux takes

@@ -34,6 +34,5 @@
 // refresh.go and readers.go do it. A notification about an open inode is sent only when the kernel has something to
 // forget (grants.go).
 //
-// Locks: Inode.raising, then inodeShard.mu, then Inode.mu, then those of package state. Only the first is held during a
-// notification.
+// Locks: inodeShard.mu, then Inode.mu, then those of package state. None is held during a notification.
 package cache

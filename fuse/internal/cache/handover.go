@@ -128,7 +128,7 @@ func (n *Invalidator) Export() *state.Handover {
 	}
 	for _, o := range n.Inodes.all() {
 		if n.Inodes.keep(o); o.HasHandles() {
-			low, high := o.LockedSize()
+			low, high := o.Size().LockedBounds()
 			h.Sizes[o.ino] = [2]int64{low, high}
 		}
 	}

@@ -16,6 +16,7 @@ const inodeShards = 32
 // Shared by the request handlers and the Invalidator.
 type Inodes struct {
 	Store   *state.Store // set before the first one is opened
+	Host    Host         // likewise, if it is not this one
 	NoRaise atomic.Bool  // see isize.State
 
 	shards [inodeShards]inodeShard
@@ -28,6 +29,7 @@ type inodeShard struct {
 
 // Inode is one inode with at least one handle, or whose pages are being dropped.
 type Inode struct {
+	host Host
 	ino  inode.Ino
 	refs int // handles and drops; guarded by the shard's mu
 
@@ -36,25 +38,26 @@ type Inode struct {
 	trashPages atomic.Bool  // see trash.go
 	overdue    atomic.Int32 // see holdBack
 
-	raising sync.RWMutex // read-locked during an isize.Raise
-
 	mu      sync.Mutex
 	handles handles
 	readers readers
 	grants  grants
 	pages   pages
 	size    isize.State
-	calls   []*OwnCall // under way
-	refresh *OwnCall   // that has not loaded its attributes yet
+	raising chan struct{} // closed at the end of the isize.Raise that is under way; nil: none is
+	calls   []*OwnCall    // under way
+	refresh *OwnCall      // that has not loaded its attributes yet
 	late    late
 	saved   savedInode
 
-	running notify.Notice // an invalidation of the whole inode that is in work; done is nil: none is
+	running notify.Notice // the last invalidation of the whole inode that has begun; Done is nil: none has
 	waiting notify.Notice // the next one, not begun; likewise
+	sender  notify.Sender // of both
 }
 
 func newInodes() *Inodes {
 	t := &Inodes{}
+	t.Host = linux{t}
 	for i := range t.shards {
 		t.shards[i].m = make(map[inode.Ino]*Inode)
 	}
@@ -70,7 +73,7 @@ func (t *Inodes) Open(ino inode.Ino) *Inode {
 	defer s.mu.Unlock()
 	o := s.m[ino]
 	if o == nil {
-		o = &Inode{ino: ino, grants: anything(), Locks: state.LockOwners{Store: t.Store, Ino: ino}}
+		o = &Inode{host: t.Host, ino: ino, grants: anything(), Locks: state.LockOwners{Store: t.Store, Ino: ino}}
 		o.pages.readable, o.size = []fill{{Span: WholeInode}}, isize.Unknown()
 		if t.Store != nil {
 			o.size.NoRaise, o.size.Unchecked = t.NoRaise.Load(), t.Store.Mount.MapsAll
@@ -120,31 +123,21 @@ func (t *Inodes) Get(ino inode.Ino) *Inode {
 	return s.m[ino]
 }
 
-// once arranges that run is called after now, and says when it has returned. At most one
-// run is in work for an inode: calls that come meanwhile share the next one.
+// once arranges that run is called after now. Calls that come while it runs share the next run.
 func (o *Inode) once(run func(by *notify.Sender)) notify.Notice {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	switch {
-	case o.waiting.Done != nil:
-		return o.waiting
-	case o.running.Done != nil:
-		o.waiting = notify.Notice{By: o.running.By, Done: make(chan struct{})}
-		return o.waiting
+	if before := o.running; o.waiting.Done == nil {
+		o.waiting = o.host.Go(func(*notify.Sender) {
+			if before.Done != nil {
+				o.host.Sleep(forever, before.Done)
+			}
+			o.mu.Lock()
+			o.running, o.waiting = o.waiting, notify.Notice{}
+			o.mu.Unlock()
+			run(&o.sender)
+		})
+		o.waiting.By = &o.sender
 	}
-	o.running = notify.Notice{By: new(notify.Sender), Done: make(chan struct{})}
-	go o.runAll(run, o.running)
-	return o.running
-}
-
-// runAll runs as long as somebody wants it.
-func (o *Inode) runAll(run func(by *notify.Sender), n notify.Notice) {
-	for n.Done != nil {
-		run(n.By)
-		close(n.Done)
-		o.mu.Lock()
-		n = o.waiting
-		o.running, o.waiting = n, notify.Notice{}
-		o.mu.Unlock()
-	}
+	return o.waiting
 }

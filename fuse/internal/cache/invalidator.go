@@ -141,8 +141,7 @@ func (n *Invalidator) Attr(ino inode.Ino) {
 			o.forgot(begun)
 		}
 	}
-	d := notify.NewNotice(send)
-	if !d.Await(Patience) {
+	if host := n.Inodes.Host; !host.Await(host.Go(send), Patience) {
 		n.log.Warn("kernel does not take a notification", "inode", ino)
 	}
 }
@@ -163,7 +162,7 @@ func (n *Invalidator) Data(ino inode.Ino) {
 	n.DropTrashPages(o)
 	d := o.once(func(by *notify.Sender) { n.dropNow(by, o, WholeInode) })
 	n.await(o, WholeInode, answers, d)
-	d.Then(dropped)
+	o.host.Then(d, dropped)
 }
 
 // Closed is Data for many inodes that are not open. The kernel holds none of their pages, so one goroutine sends all
@@ -207,14 +206,12 @@ func (n *Invalidator) Range(ino inode.Ino, s Span) {
 	}
 	o := n.Inodes.Open(ino)
 	defer n.Inodes.Close(o)
-	n.pages(o, s)
+	n.Pages(o, s)
 }
 
-// Pages is Data for some bytes of an open inode.
-func (n *Invalidator) Pages(o *Inode, s Span) { n.pages(o, s) }
-
-// pages is Pages. Its result is done when the pages that the kernel holds for requests in work are gone, too.
-func (n *Invalidator) pages(o *Inode, s Span) notify.Notice {
+// Pages is Data for some bytes of an open inode. Its result is done when the pages that the kernel holds for requests in
+// work are gone, too.
+func (n *Invalidator) Pages(o *Inode, s Span) notify.Notice {
 	s = s.Rounded(PageSize)
 	answers := o.refetch()
 	d := n.Drop(o, s)
@@ -233,7 +230,7 @@ var dropLooks = []struct {
 func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice) {
 	if parts, some := o.aroundUnfilled(s); some {
 		for _, r := range answers {
-			<-r.done
+			o.host.Sleep(forever, r.done)
 		}
 		n.Attr(o.ino)
 		n.dropAll(o, parts)
@@ -241,11 +238,11 @@ func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice
 	}
 	pauses := n.pauses.Load()
 	for _, look := range dropLooks {
-		if d.Await(look.patience) {
+		if o.host.Await(d, look.patience) {
 			return
 		}
 		for _, r := range answers {
-			<-r.done // its page is unlocked with the answer, and old
+			o.host.Sleep(forever, r.done) // its page is unlocked with the answer, and old
 		}
 		if parts, held := o.cut(s, look.unit); held {
 			if len(parts) == 0 && look.unit == hugePage { // or it sleeps at a page of another request
@@ -268,7 +265,7 @@ func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice
 // holdBack makes programs that ask for attributes wait for a drop that was given up before it has reached all its pages.
 func (o *Inode) holdBack(d notify.Notice) {
 	o.overdue.Add(1)
-	d.Then(func() { o.overdue.Add(-1) })
+	o.host.Then(d, func() { o.overdue.Add(-1) })
 }
 
 // Overdue says whether there is such a drop.
@@ -276,11 +273,13 @@ func (o *Inode) Overdue() bool { return o.overdue.Load() > 0 }
 
 // dropAll drops pages, each part by itself.
 func (n *Invalidator) dropAll(o *Inode, parts []Span) {
-	var all sync.WaitGroup
+	var all []notify.Notice
 	for _, s := range parts {
-		all.Go(func() { n.await(o, s, nil, n.Drop(o, s)) })
+		all = append(all, o.host.Go(func(*notify.Sender) { n.await(o, s, nil, n.Drop(o, s)) }))
 	}
-	all.Wait()
+	for _, part := range all {
+		o.host.Sleep(forever, part.Done)
+	}
 }
 
 // Drop begins to drop the pages of s, and the attributes. It is done when they are gone, which
@@ -288,7 +287,7 @@ func (n *Invalidator) dropAll(o *Inode, parts []Span) {
 func (n *Invalidator) Drop(o *Inode, s Span) notify.Notice {
 	n.Inodes.hold(o)
 	o.dropping(1)
-	return notify.NewNotice(func(by *notify.Sender) {
+	return o.host.Go(func(by *notify.Sender) {
 		defer n.Inodes.Close(o)
 		defer o.dropping(-1)
 		n.dropNow(by, o, s)
@@ -340,7 +339,7 @@ func (n *Invalidator) send(by *notify.Sender, b []byte) error {
 	if ch == nil {
 		return nil
 	}
-	err := by.Send(*ch, b)
+	err := n.Inodes.Host.Send(by, *ch, b)
 	if err == nil || errors.Is(err, unix.ENODEV) || errors.Is(err, unix.ENOTCONN) {
 		return nil // an unmounted kernel has nothing to forget
 	}

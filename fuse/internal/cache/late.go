@@ -99,9 +99,12 @@ func (o *Inode) Settled(ctx context.Context) {
 	o.mu.Lock()
 	done := o.late.done
 	o.mu.Unlock()
-	if done == nil {
-		return
+	if done != nil {
+		awaitClosed(ctx, done)
 	}
+}
+
+func awaitClosed(ctx context.Context, done <-chan struct{}) {
 	caller.Waits(ctx)
 	select {
 	case <-done:
@@ -114,7 +117,9 @@ func (o *Inode) Stored(ctx context.Context) {
 	o.mu.Lock()
 	inWork := slices.DeleteFunc(slices.Clone(o.pages.writes), func(w *PageIO) bool { return !w.mapped })
 	o.mu.Unlock()
-	awaitAll(ctx, inWork)
+	for _, w := range inWork {
+		awaitClosed(ctx, w.done)
+	}
 	o.Settled(ctx)
 }
 

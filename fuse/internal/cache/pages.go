@@ -2,14 +2,12 @@ package cache
 
 import (
 	"cmp"
-	"context"
 	"math"
 	"os"
 	"slices"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
-	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -97,17 +95,6 @@ type PageIO struct {
 	size  isize.Request   // likewise
 }
 
-// awaitAll returns when some READs have arrived and WRITEs were carried out, or ctx ends.
-func awaitAll(ctx context.Context, list []*PageIO) {
-	for _, io := range list {
-		caller.Waits(ctx)
-		select {
-		case <-io.done:
-		case <-ctx.Done():
-		}
-	}
-}
-
 // PageCached says whether the page cache may have something of this inode.
 func (o *Inode) PageCached() bool {
 	o.mu.Lock()
@@ -138,7 +125,7 @@ func (o *Inode) BeginRead(s Span, in *gofuse.ReadIn, waits func()) *PageIO {
 		waits()
 	}
 	for _, w := range before {
-		<-w.done
+		o.host.Sleep(forever, w.done)
 	}
 	return io
 }

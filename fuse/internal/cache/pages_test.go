@@ -76,7 +76,7 @@ func TestCut(t *testing.T) {
 }
 
 func TestReadWaitsForTheWriteBefore(t *testing.T) {
-	o := &Inode{}
+	o := newInodes().Open(1)
 	w := o.BeginWrite(Span{0, 100}, false)
 	other := o.BeginRead(Span{100, 200}, &gofuse.ReadIn{}, func() {}) // other bytes
 	other.Arrived()
@@ -180,7 +180,7 @@ func TestWhatAWriteMustDrop(t *testing.T) {
 }
 
 func TestOnceRunsAfterEachCall(t *testing.T) {
-	o := &Inode{}
+	o := newInodes().Open(1)
 	entered, leave := make(chan int), make(chan bool)
 	runs := 0
 	run := func(*notify.Sender) { runs++; entered <- runs; <-leave }

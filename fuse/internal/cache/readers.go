@@ -2,11 +2,8 @@ package cache
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/fuse/internal/proc"
@@ -64,19 +61,20 @@ func (o *Inode) drain(ctx context.Context, asker uint32) {
 	since := map[uint32]time.Duration{}
 	var ended []uint32
 	wentOn := func(thread uint32) bool {
-		if caller.Waits(ctx); !proc.Runnable(thread) {
-			if errors.Is(unix.Kill(int(thread), 0), unix.ESRCH) {
+		caller.Waits(ctx)
+		if state := o.host.State(thread); state != proc.Runnable {
+			if state == proc.Absent {
 				ended = append(ended, thread)
 			}
 			return true
 		}
-		now, known := proc.RunTime(thread)
+		now, known := o.host.RunTime(thread)
 		if since[thread] == 0 {
 			since[thread] = now
 		}
 		return !known || now-since[thread] >= graceTime
 	}
-	poll(ctx, nil, forever, func() bool {
+	o.poll(ctx, nil, forever, func() bool {
 		readers = slices.DeleteFunc(readers, wentOn)
 		return len(readers) == 0
 	})

@@ -3,7 +3,6 @@ package cache
 import (
 	"context"
 	"errors"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,15 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/isize"
+	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/self"
-	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/inode"
 )
 
 // OwnCall is a system call of the mount on one of its open files: an isize.Refresh or isize.Revalidate. It has a thread
 // of its own, by which the handlers know its requests. They answer with the current attributes, and change nothing.
 type OwnCall struct {
+	Ino   inode.Ino
 	Asker gofuse.InHeader // whose view of the owner the kernel is to get
 
 	kind     isize.Kind
@@ -29,17 +29,17 @@ type OwnCall struct {
 	thread   atomic.Uint32 // in /proc
 	sealed   atomic.Bool   // it has the inode's lock, or needs none
 	answered atomic.Pointer[isize.Request]
-	file     *self.File // nil: not open. Guarded by Inode.mu
-	done     chan struct{}
-	err      error        // set before done is closed
-	left     isize.Access // what the kernel has after a Revalidate; likewise
+	file     self.Opened   // nil: not open. Guarded by Inode.mu
+	running  notify.Notice // done when the call has returned
+	err      error         // set before that
+	left     isize.Access  // what the kernel has after a Revalidate; likewise
 }
 
 // ownCalls are those under way, by thread.
 type ownCalls struct {
 	mu       sync.RWMutex
 	byThread map[uint32]*OwnCall
-	warned   sync.Once
+	warned   atomic.Bool
 }
 
 // OwnCall returns the call that a thread makes, or nil if that is a program's.
@@ -56,12 +56,17 @@ func (n *Invalidator) Calling() bool {
 	return len(n.own.byThread) > 0
 }
 
-func (t *ownCalls) set(thread uint32, c *OwnCall) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.byThread[thread] = c; c == nil {
-		delete(t.byThread, thread)
-	}
+// onThread calls run on a thread whose requests are those of c.
+func (n *Invalidator) onThread(c *OwnCall, run func(inRequests, inProc uint32)) {
+	n.Inodes.Host.OnThread(func(inRequests, inProc uint32) {
+		n.own.mu.Lock()
+		n.own.byThread[inRequests] = c
+		n.own.mu.Unlock()
+		run(inRequests, inProc)
+		n.own.mu.Lock()
+		defer n.own.mu.Unlock()
+		delete(n.own.byThread, inRequests)
+	})
 }
 
 // Question is Inodes.Question for its request.
@@ -93,121 +98,103 @@ func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeade
 		return c
 	}
 	defer o.mu.Unlock()
-	c := &OwnCall{kind: kind, Asker: *asker, o: o, done: make(chan struct{})}
+	c := &OwnCall{Ino: o.ino, kind: kind, Asker: *asker, o: o}
 	if kind == isize.SetAttr {
 		o.refresh = c
 	}
 	o.calls = append(o.calls, c)
 	n.background.Add(1)
-	go func() {
+	c.running = o.host.Go(func(*notify.Sender) {
 		defer n.background.Add(-1)
 		defer n.Inodes.Close(o)
-		c.err = n.call(c)
+		n.onThread(c, func(inRequests, inProc uint32) { c.err = n.call(c, inRequests, inProc) })
 		c.seal()
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.calls = slices.DeleteFunc(o.calls, func(other *OwnCall) bool { return other == c })
-		close(c.done)
-	}()
+	})
 	return c
 }
 
 // AwaitOwnCalls precedes the answer to a close. An OwnCall can outlast its request, and its descriptor would make an
 // umount fail. So would one that the handle's read-ahead is about to begin; begun returns when earlier READs are known.
 func (o *Inode) AwaitOwnCalls(ctx context.Context, fh uint64, begun func()) {
-	until := time.Now().Add(Patience)
+	begin := o.host.Now()
 	if o.MayHoldMore() {
 		begun()
 		o.mu.Lock()
 		reads := slices.Clone(o.pages.reads)
 		o.mu.Unlock()
 		for _, r := range reads {
-			poll(ctx, r.done, time.Until(until), func() bool { return r.fh != fh || ctx.Err() != nil })
+			o.poll(ctx, r.done, Patience-o.since(begin), func() bool { return r.fh != fh || ctx.Err() != nil })
 		}
 	}
 	o.mu.Lock()
 	calls := slices.Clone(o.calls)
 	o.mu.Unlock()
 	for _, c := range calls { // a program that is changing the file has yet to close it
-		poll(ctx, c.done, time.Until(until), func() bool { return c.over() || o.sizeNow().Changing() })
+		o.poll(ctx, c.running.Done, Patience-o.since(begin), func() bool { return c.running.Over() || o.Size().Changing() })
 	}
 }
-
-func (n *Invalidator) mount() self.Mount {
-	return self.Mount{Dir: n.Inodes.Store.Mountpoint(), Connection: n.Inodes.Store.Mount.Connection}
-}
-
-// Ino is the file of the call.
-func (c *OwnCall) Ino() inode.Ino { return c.o.ino }
 
 var errRootLocked = errors.New("the mount's top directory is locked")
 
 // find opens the file of a call. Without handles it looks a name up, and gives up if that waits for the root's lock,
 // whose holder may be waiting for the call.
-func (n *Invalidator) find(c *OwnCall) (self.File, error) {
-	node := n.nodes.Node(c.o.ino)
-	if self.OpensHandles() || c.o.ino.ReadOnly() {
-		return n.mount().Open(node)
+func (n *Invalidator) find(c *OwnCall) (self.Opened, error) {
+	host, node := c.o.host, n.nodes.Node(c.Ino)
+	if host.OpensHandles() {
+		return host.Open(node, false)
+	} else if c.Ino.ReadOnly() {
+		return nil, unix.EPERM
 	}
-	var file self.File
+	var file self.Opened
 	var err error
-	seen, found := make(chan uint32), make(chan struct{})
-	go func() {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		defer close(found)
-		thread := uint32(unix.Gettid())
-		n.own.set(thread, c)
-		defer n.own.set(thread, nil)
-		seen <- proc.OwnThread()
-		file, err = n.mount().Lookup(node)
-	}()
-	for thread := <-seen; !timeout.Within(nearPatience, found); {
-		if proc.Blocked(thread) {
-			go func() {
-				if <-found; err == nil {
+	var thread atomic.Uint32
+	found := host.Go(func(*notify.Sender) {
+		n.onThread(c, func(_, inProc uint32) {
+			thread.Store(inProc)
+			file, err = host.Open(node, true)
+		})
+	})
+	for !host.Sleep(nearPatience, found.Done) {
+		if host.State(thread.Load()) == proc.Blocked {
+			host.Then(found, func() {
+				if err == nil {
 					file.Close()
 				}
-			}()
-			return 0, errRootLocked
+			})
+			return nil, errRootLocked
 		}
 	}
 	return file, err
 }
 
-func (n *Invalidator) call(c *OwnCall) error {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	o, thread := c.o, uint32(unix.Gettid())
-	n.own.set(thread, c)
-	defer n.own.set(thread, nil)
+func (n *Invalidator) call(c *OwnCall, inRequests, inProc uint32) error {
 	file, err := n.find(c)
 	if err != nil {
-		if err != errRootLocked && !o.ino.ReadOnly() {
-			n.own.warned.Do(func() {
-				n.log.Warn("cannot open a file of this mount, to correct its size in the kernel", "inode", o.ino, "err", err)
-			})
+		if err != errRootLocked && !c.Ino.ReadOnly() && !n.own.warned.Swap(true) {
+			n.log.Warn("cannot open a file of this mount, to correct its size in the kernel", "inode", c.Ino, "err", err)
 		}
 		return err
 	}
 	defer file.Close()
-	o.withoutRaise(func() { c.file = &file })
-	defer o.withoutRaise(func() { c.file = nil })
-	if c.thread.Store(proc.OwnThread()); c.kind == isize.Revalidation {
+	c.o.withoutRaise(func() { c.file = file })
+	defer c.o.withoutRaise(func() { c.file = nil })
+	if c.thread.Store(inProc); c.kind == isize.Revalidation {
 		return n.revalidate(c, file)
 	}
 	err = file.SetAttr()
-	o.withoutRaise(func() { o.size.Returned(thread) })
+	c.o.withoutRaise(func() { c.o.size.Returned(inRequests) })
 	return err
 }
 
-func (n *Invalidator) revalidate(c *OwnCall, file self.File) error {
-	o := c.o
-	before := c.measure().Size
+func (n *Invalidator) revalidate(c *OwnCall, file self.Opened) error {
+	o, before := c.o, c.measure().Size
 	err := file.GetAttr()
 	after := c.measure()
 	if c.left = after.Access; c.answered.Load() != nil {
-		if after.Size < before || o.sizeNow().Outgrown() {
+		if after.Size < before || o.Size().Outgrown() {
 			n.dropCached(context.Background(), o, WholeInode)
 		}
 		o.withoutRaise(func() { o.size.Revalidated(c.answered.Load()) })
@@ -230,19 +217,10 @@ func (c *OwnCall) measure() (kernel isize.Attr) {
 	return kernel
 }
 
-func (c *OwnCall) over() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
-}
-
 // busy says whether it is neither over, nor waits for the lock of the inode or of a page.
 func (c *OwnCall) busy() bool {
 	thread := c.thread.Load()
-	return !c.over() && (thread == 0 || !proc.Blocked(thread))
+	return !c.running.Over() && (thread == 0 || c.o.host.State(thread) != proc.Blocked)
 }
 
 // blocked says whether it waits for the inode's lock.
@@ -260,7 +238,7 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 	}
 	for range isize.Attempts {
 		c := n.startCall(o, isize.Revalidation, asker)
-		if pollUntil(ctx, c.done, c.over) != nil {
+		if o.pollUntil(ctx, c.running.Done, c.running.Over) != nil {
 			return true
 		}
 		if c.err != nil || c.left == a.Access {
@@ -273,15 +251,15 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 // refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold
 // that, as for SEEK_END.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr) error {
-	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker), time.Now(), q.kind == isize.Unlocked
-	err := pollUntil(ctx, c.done, func() bool {
-		if !c.blocked() || q.o.sizeNow().Changing() || !unlocked && proc.Runnable(q.Asker.Pid) { // /proc would not tell
-			return c.over()
+	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker), q.o.host.Now(), q.kind == isize.Unlocked
+	err := q.o.pollUntil(ctx, c.running.Done, func() bool {
+		if !c.blocked() || q.o.Size().Changing() || !unlocked && q.o.host.State(q.Asker.Pid) == proc.Runnable {
+			return c.running.Over() // /proc does not tell the call of a thread that runs
 		}
-		unlocked = unlocked || q.holdsNoLock()
-		return !unlocked || time.Since(begin) > Patience && n.mayAwaitItself(c, a)
+		unlocked = unlocked || q.o.host.HoldsNoFileLock(q.Asker.Pid, q.forRead)
+		return !unlocked || q.o.since(begin) > Patience && n.mayAwaitItself(c, a)
 	})
-	if !c.over() {
+	if !c.running.Over() {
 		q.queued = c
 	} else if c.err == nil {
 		q.size.Ready()
@@ -296,19 +274,14 @@ func (n *Invalidator) mayAwaitItself(c *OwnCall, a isize.Attr) bool {
 	return kernel.Size == a.Size || clearsIDs && kernel.Mode&(unix.S_ISUID|unix.S_ISGID) != 0
 }
 
-// holdsNoLock says whether /proc shows that the asker does not hold the inode's lock.
-func (q *Question) holdsNoLock() bool {
-	return proc.HoldsNoFileLock(q.Asker.Pid) || q.forRead && proc.RunsAsyncIO(q.Asker.Pid)
-}
-
 // raiseForRead is isize.Refresh for a READ. The holder of the inode's lock may be waiting for its pages, and so may the
 // call, once it has set the size.
 func (n *Invalidator) raiseForRead(ctx context.Context, io *PageIO, end int64) error {
 	c := n.startCall(io.open, isize.SetAttr, &io.asker)
-	return pollUntil(ctx, c.done, func() bool {
-		s := io.open.sizeNow()
+	return io.open.pollUntil(ctx, c.running.Done, func() bool {
+		s := io.open.Size()
 		low, _ := s.Bounds()
-		return low >= end || s.Clearing() || c.answered.Load() != nil || c.blocked() || c.over()
+		return low >= end || s.Clearing() || c.answered.Load() != nil || c.blocked() || c.running.Over()
 	})
 }
 
@@ -318,25 +291,25 @@ const lockPatience = 5 * time.Millisecond
 // lower is isize.Lower. It fails if a write that extends the file waits for a page of the READ: until that write is over,
 // the kernel takes no size.
 func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
-	o, size, begin, progress := io.open, int64(isize.Max), time.Now(), time.Now()
+	o, size, begin, progress := io.open, int64(isize.Max), io.open.host.Now(), io.open.host.Now()
 	refresh := n.startCall(o, isize.SetAttr, &io.asker)
 	last := refresh
-	lowered := func() bool { return io.outdated() || o.sizeNow().Lowered(&io.size, end) }
-	unreachable := func() bool { return last != refresh && last.over() && last.err != nil }
+	lowered := func() bool { return io.outdated() || o.Size().Lowered(&io.size, end) }
+	unreachable := func() bool { return last != refresh && last.running.Over() && last.err != nil }
 	var done bool
-	poll(ctx, nil, forever, func() bool {
+	o.poll(ctx, nil, forever, func() bool {
 		size = min(refresh.measure().Size, last.measure().Size)
 		if done = lowered(); done || unreachable() || ctx.Err() != nil {
 			return true
 		}
-		if time.Since(begin) > Patience && o.sizeNow().Clearing() { // the Refresh may wait for that, and that for these pages
+		if o.since(begin) > Patience && o.Size().Clearing() { // the Refresh may wait for that, and that for these pages
 			return true
 		}
-		if o.sizeNow().Changing() || refresh.busy() {
-			progress = time.Now()
+		if o.Size().Changing() || refresh.busy() {
+			progress = o.host.Now()
 		}
-		switch waited := time.Since(progress); {
-		case !refresh.over() && waited < lockPatience, last.busy():
+		switch waited := o.since(progress); {
+		case !refresh.running.Over() && waited < lockPatience, last.busy():
 		case waited > nearPatience && (last != refresh || size <= end):
 			return true
 		case size > end:

@@ -83,5 +83,5 @@ func (o *Inode) noteRefused(off int64, data [][]byte, written uint32) (forget fu
 // DropRefused drops the pages of a WRITE through the page cache behind the bytes that were written.
 func (n *Invalidator) DropRefused(io *PageIO, data [][]byte, written uint32) {
 	forget := io.open.noteRefused(io.Off, data, written)
-	n.pages(io.open, Span{io.Off + int64(written), io.End}).Then(forget)
+	io.open.host.Then(n.Pages(io.open, Span{io.Off + int64(written), io.End}), forget)
 }

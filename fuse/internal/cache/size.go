@@ -3,7 +3,6 @@ package cache
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/fuse/internal/isize"
@@ -17,8 +16,8 @@ func attrOf(a *inode.Attr) isize.Attr {
 	return isize.Attr{Size: int64(a.Size), Access: isize.Access{Mode: a.Mode & 0o7777, UID: a.Uid, GID: a.Gid}}
 }
 
-// sizeNow returns a copy of the state.
-func (o *Inode) sizeNow() *isize.State {
+// Size returns a copy of what is known of the kernel's size.
+func (o *Inode) Size() *isize.State {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return new(o.size)
@@ -54,11 +53,11 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 			err = n.refreshFor(ctx, q, a)
 		case isize.Revalidate:
 			r := n.startCall(o, isize.Revalidation, q.Asker)
-			err = pollUntil(ctx, r.done, r.over)
+			err = o.pollUntil(ctx, r.running.Done, r.running.Over)
 		case isize.Wait:
 			err = q.awaitCleared(ctx)
 		case isize.Drop:
-			low, _ := o.sizeNow().Bounds()
+			low, _ := o.Size().Bounds()
 			n.dropCached(ctx, o, Span{low, isize.Max})
 		case isize.Drain:
 			o.drain(ctx, q.Asker.Pid)
@@ -73,51 +72,60 @@ func (q *Question) awaitOverdue(ctx context.Context) error {
 	if q.kind != isize.Stat && q.kind != isize.Unlocked {
 		return nil
 	}
-	return pollUntil(ctx, nil, func() bool { return !q.o.Overdue() })
+	return q.o.pollUntil(ctx, nil, func() bool { return !q.o.Overdue() })
 }
 
 // awaitCleared is isize.Wait. After it has cleared its page a Revalidate writes the dirty ones, and for that it waits
 // until a truncation is over.
 func (q *Question) awaitCleared(ctx context.Context) error {
-	begin, truncates := time.Now(), (q.kind == isize.Truncate || q.kind == isize.Locked) && q.o.MayBeMapped()
-	return pollUntil(ctx, nil, func() bool {
+	begin, truncates := q.o.host.Now(), (q.kind == isize.Truncate || q.kind == isize.Locked) && q.o.MayBeMapped()
+	return q.o.pollUntil(ctx, nil, func() bool {
 		q.o.mu.Lock()
 		defer q.o.mu.Unlock()
-		return !q.o.size.Clearing() || truncates && time.Since(begin) > Patience && len(q.o.pages.held()) == 0
+		return !q.o.size.Clearing() || truncates && q.o.since(begin) > Patience && len(q.o.pages.held()) == 0
 	})
 }
 
 // nextStep returns the next step for q. If that is Raise, it has taken it.
 func (n *Invalidator) nextStep(ctx context.Context, q *Question, a isize.Attr) isize.Step {
 	o := q.o
-	o.raising.RLock()
-	defer o.raising.RUnlock()
-	o.mu.Lock()
-	step := isize.Answer
-	if o.handles.all > 0 {
-		step = o.size.Attrs(&q.size, a)
+	o.lockBetweenRaises(ctx)
+	defer o.mu.Unlock()
+	if o.handles.all == 0 {
+		return isize.Answer
 	}
-	o.mu.Unlock()
+	step := o.size.Attrs(&q.size, a)
 	if step != isize.Raise {
 		return step
 	}
+	o.raising = make(chan struct{})
+	o.mu.Unlock()
 	caller.Waits(ctx)
-	notify.NewNotice(func(by *notify.Sender) {
+	o.host.Await(o.host.Go(func(by *notify.Sender) {
 		if err := notify.WithSize(n.nodes.Node(o.ino), uint64(a.Size), func(b []byte) { _ = n.send(by, b) }); err != nil {
 			n.log.Warn("a read may end at an earlier size of its file", "inode", o.ino, "err", err)
 		}
-	}).Await(heldPatience) // the kernel sets the size before it waits for the last page
+	}), heldPatience) // the kernel sets the size before it waits for the last page
 	o.mu.Lock()
-	defer o.mu.Unlock()
 	o.size.Raised(&q.size, a.Size)
+	close(o.raising)
+	o.raising = nil
 	return step
+}
+
+// lockBetweenRaises locks mu when no Raise is under way.
+func (o *Inode) lockBetweenRaises(ctx context.Context) {
+	for o.mu.Lock(); o.raising != nil; o.mu.Lock() {
+		raising := o.raising
+		o.mu.Unlock()
+		caller.Waits(ctx)
+		o.host.Sleep(forever, raising)
+	}
 }
 
 // withoutRaise calls do with mu held, while no Raise is under way.
 func (o *Inode) withoutRaise(do func()) {
-	o.raising.Lock()
-	defer o.raising.Unlock()
-	o.mu.Lock()
+	o.lockBetweenRaises(context.Background())
 	defer o.mu.Unlock()
 	do()
 }
@@ -130,23 +138,17 @@ func (q *Question) commit(a isize.Attr) (ok bool) {
 // ForgetSize notes that the kernel may have any size and mode.
 func (o *Inode) ForgetSize() { o.withoutRaise(o.size.Forget) }
 
-// LockedSize is isize.State.LockedBounds, in a request for which the kernel holds the inode's lock.
-func (o *Inode) LockedSize() (low, high int64) { return o.sizeNow().LockedBounds() }
-
 // Pass is isize.State.Pass, if free finds the inode's lock free.
 func (o *Inode) Pass(free func() bool, sure bool) (passed bool) {
-	before := o.sizeNow()
+	before := o.Size()
 	if passed = free(); passed {
 		o.withoutRaise(func() { o.size.Pass(before, sure) })
 	}
 	return passed
 }
 
-// Passed is isize.State.Passed.
-func (o *Inode) Passed() int64 { return o.sizeNow().Passed() }
-
 // MayHoldMore says whether pages may have bytes past the kernel's size. The inode is nil if it is not open.
-func (o *Inode) MayHoldMore() bool { return o != nil && o.PageCached() && o.sizeNow().Disturbed() }
+func (o *Inode) MayHoldMore() bool { return o != nil && o.PageCached() && o.Size().Disturbed() }
 
 // MayEndBefore says whether the kernel may have missed that another mount has made the file as long as this.
 func (o *Inode) MayEndBefore(size int64) bool {
@@ -193,7 +195,7 @@ func (n *Invalidator) PrepareRead(ctx context.Context, io *PageIO, bytes int) (f
 				return false, false
 			}
 		case isize.Wait:
-			poll(ctx, nil, nearPatience, func() bool { return !io.open.sizeNow().Clearing() })
+			io.open.poll(ctx, nil, nearPatience, func() bool { return !io.open.Size().Clearing() })
 		case isize.Refuse:
 			return false, false
 		case isize.Reload:
@@ -253,7 +255,7 @@ func (n *Invalidator) dropCached(ctx context.Context, o *Inode, s Span) {
 	caller.Waits(ctx)
 	n.Pages(o, s)
 	if writes := o.writeBacks(s); len(writes) > 0 { // those pages can still be read
-		poll(ctx, nil, forever, func() bool {
+		o.poll(ctx, nil, forever, func() bool {
 			return !slices.ContainsFunc(o.writeBacks(s), func(w *PageIO) bool { return slices.Contains(writes, w) })
 		})
 		n.Pages(o, s)

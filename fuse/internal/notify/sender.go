@@ -72,17 +72,26 @@ func NewNotice(send func(by *Sender)) Notice {
 // Await is sender.await for it.
 func (n Notice) Await(d time.Duration) bool { return n.By.Await(n.Done, d) }
 
-// Then runs f when the kernel has carried it out.
-func (n Notice) Then(f func()) {
+// Over reports whether the kernel has carried it out.
+func (n Notice) Over() bool {
 	select {
 	case <-n.Done:
-		f()
+		return true
 	default:
-		go func() {
-			<-n.Done
-			f()
-		}()
+		return false
 	}
+}
+
+// Then runs f when it has.
+func (n Notice) Then(f func()) {
+	if n.Over() {
+		f()
+		return
+	}
+	go func() {
+		<-n.Done
+		f()
+	}()
 }
 
 // nap is a thread's sleep in the kernel; none if it has no thread.

@@ -21,20 +21,26 @@ func OwnThread() uint32 {
 	return uint32(unix.Gettid())
 }
 
-// stateOf returns the letter of a thread's state, or 0 if it cannot be seen.
-func stateOf(thread uint32) byte {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+// State is the letter of a thread's state, or 0 if it cannot be read.
+type State byte
+
+// The states that matter.
+const (
+	Runnable State = 'R' // it runs, or waits for a processor
+	Blocked  State = 'D' // it waits for a lock of the kernel
+	Absent   State = 'X' // it has ended, or /proc does not show it
+)
+
+// StateOf returns that of a thread.
+func StateOf(thread uint32) State {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
 	if _, state, found := bytes.Cut(status, []byte("\nState:\t")); found && len(state) > 0 {
-		return state[0]
+		return State(state[0])
+	} else if os.IsNotExist(err) {
+		return Absent
 	}
 	return 0
 }
-
-// Runnable says whether a thread runs, or waits for a processor.
-func Runnable(thread uint32) bool { return stateOf(thread) == 'R' }
-
-// Blocked says whether a thread waits for a lock of the kernel, as far as its state tells.
-func Blocked(thread uint32) bool { return stateOf(thread) == 'D' }
 
 // RunTime is how long a thread has run. The kernel updates it at each tick and switch.
 func RunTime(thread uint32) (d time.Duration, known bool) {
@@ -52,15 +58,10 @@ var unlockedCalls = []int64{
 
 // HoldsNoFileLock says whether a thread that waits for a file's attributes does not hold the lock of that inode. It does
 // not see a copy-up by overlayfs, nor a kernel before 5.11 that clears suid or sgid.
-func HoldsNoFileLock(thread uint32) bool {
+// For a read, it also holds for a thread that submits asynchronous I/O, or is one of io_uring's own.
+func HoldsNoFileLock(thread uint32, forRead bool) bool {
 	line := SyscallOf(thread)
 	nr, _, ok := ParseCall(line)
-	return looks(line) || ok && slices.Contains(unlockedCalls, nr)
-}
-
-// RunsAsyncIO says whether a thread that waits for us submits asynchronous I/O, or is one of io_uring's own.
-func RunsAsyncIO(thread uint32) bool {
-	nr, _, ok := ParseCall(SyscallOf(thread))
-	return ok && (nr == unix.SYS_IO_SUBMIT || nr == unix.SYS_IO_URING_ENTER) ||
-		bytes.HasPrefix(readOf(thread, "comm"), []byte("iou-"))
+	return looks(line) || ok && slices.Contains(unlockedCalls, nr) || forRead &&
+		(ok && (nr == unix.SYS_IO_SUBMIT || nr == unix.SYS_IO_URING_ENTER) || bytes.HasPrefix(readOf(thread, "comm"), []byte("iou-")))
 }

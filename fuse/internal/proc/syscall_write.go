@@ -159,7 +159,7 @@ func leadingMemoryOf(thread uint32, spans []unix.RemoteIovec) (_ []byte, locked 
 		close(done)
 	}()
 	for own := <-reader; !timeout.Within(memoryPatience, done); {
-		if !Runnable(own) && !timeout.Within(memoryPatience/4, done) {
+		if StateOf(own) != Runnable && !timeout.Within(memoryPatience/4, done) {
 			return nil, true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"sync"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/abi"
@@ -19,6 +20,14 @@ import (
 type Mount struct {
 	Dir        string
 	Connection uint32 // the minor number of its device
+}
+
+// Opened is a File, or a model of one.
+type Opened interface {
+	Cached() (isize.Attr, error)
+	GetAttr() error
+	SetAttr() error
+	Close()
 }
 
 // File is a descriptor with O_PATH.
@@ -40,41 +49,25 @@ var OpensHandles = sync.OnceValue(func() bool {
 	return err == unix.ESTALE
 })
 
-// top opens the mount's root with O_PATH. That asks no other file system that is there, nor autofs.
-func (m Mount) top() (int, error) {
-	fd, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0)
-	if err == nil && !m.has(fd) {
-		File(fd).Close()
-		return 0, errCovered
-	}
-	return fd, err
-}
-
-// namePrefix begins the names of Lookup, which no file has.
+// namePrefix begins the names by which Open finds a node. No file has one.
 var namePrefix = ".varve-" + rand.Text()
 
-// Lookup finds a node by a name in the root, which the mount must answer for this thread alone. The kernel may wait for
-// the root's lock.
-func (m Mount) Lookup(node uint64) (File, error) {
-	top, err := m.top()
-	if err != nil {
-		return 0, err
+// Open finds a node by its file handle, or else by a name in the root, which the mount must answer for this thread alone.
+// For a name the kernel may wait for the root's lock.
+func (m Mount) Open(node uint64, byName bool) (File, error) {
+	top, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0) // that asks no other file system that is there, nor autofs
+	if err == nil && !m.has(top) {
+		File(top).Close()
+		return 0, errCovered
+	}
+	if err != nil || node == gofuse.FUSE_ROOT_ID {
+		return File(top), err
 	}
 	defer File(top).Close()
-	fd, err := unix.Openat(top, fmt.Sprint(namePrefix, node), unix.O_PATH|unix.O_CLOEXEC, 0)
-	return File(fd), err
-}
-
-// Open finds a node by its file handle.
-func (m Mount) Open(node uint64) (File, error) {
-	if !OpensHandles() {
-		return 0, unix.EPERM
+	if byName {
+		fd, err := unix.Openat(top, fmt.Sprint(namePrefix, node), unix.O_PATH|unix.O_CLOEXEC, 0)
+		return File(fd), err
 	}
-	top, err := m.top()
-	if err != nil {
-		return 0, err
-	}
-	defer File(top).Close()
 	root, err := unix.Openat(top, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
@@ -88,16 +81,6 @@ func (m Mount) Open(node uint64) (File, error) {
 	return File(fd), err
 }
 
-// StatRoot is statx(2) of the mount's root. how is AT_STATX_DONT_SYNC or AT_STATX_FORCE_SYNC.
-func (m Mount) StatRoot(how int) (unix.Statx_t, error) {
-	top, err := m.top()
-	if err != nil {
-		return unix.Statx_t{}, err
-	}
-	defer File(top).Close()
-	return File(top).stat(how)
-}
-
 // has reports whether a descriptor is of this mount. No file system has to ask its server for that.
 func (m Mount) has(fd int) bool {
 	var st unix.Statx_t
@@ -105,20 +88,21 @@ func (m Mount) has(fd int) bool {
 	return err == nil && st.Dev_major == 0 && st.Dev_minor == m.Connection
 }
 
-func (f File) stat(how int) (st unix.Statx_t, err error) {
+// Stat is statx(2). how is AT_STATX_DONT_SYNC or AT_STATX_FORCE_SYNC.
+func (f File) Stat(how int) (st unix.Statx_t, err error) {
 	err = unix.Statx(int(f), "", unix.AT_EMPTY_PATH|how, unix.STATX_BASIC_STATS, &st)
 	return st, err
 }
 
 // Cached returns what the kernel has. It makes no request, and takes no lock.
 func (f File) Cached() (isize.Attr, error) {
-	st, err := f.stat(unix.AT_STATX_DONT_SYNC)
+	st, err := f.Stat(unix.AT_STATX_DONT_SYNC)
 	return isize.Attr{Size: int64(st.Size), Access: isize.Access{Mode: uint32(st.Mode) & 0o7777, UID: st.Uid, GID: st.Gid}}, err
 }
 
 // GetAttr makes the kernel send a GETATTR.
 func (f File) GetAttr() error {
-	_, err := f.stat(unix.AT_STATX_FORCE_SYNC)
+	_, err := f.Stat(unix.AT_STATX_FORCE_SYNC)
 	return err
 }
 
