@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -79,6 +80,15 @@ func (c *Client) begin(dir inode.Ino) *node {
 	n.directory()
 	n.mu.Unlock()
 	return n
+}
+
+// CachedNames lists the names in a directory that a cache may have got from Lookup and the like.
+func CachedNames(c *Client, dir inode.Ino) []string {
+	n := c.begin(dir)
+	defer n.unpin()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Concat(n.dir.names.Names(), n.dir.kernel.voided, n.dir.kernel.inherited)
 }
 
 // NameLent is for a cache that has got its names from Lookup and the like. lent: it may have this name, and the Notifier

@@ -51,7 +51,7 @@ func (f *fileSystem) attrTTL(n *client.Node) time.Duration {
 	if n.Attr.Extra&(inode.NoOwner|inode.NoAttrCache) != 0 || n.Attr.Kind == inode.Dir && f.dirs.Pending(n.Attr.Ino) {
 		return 0
 	}
-	if f.mapping.varies(f.client, &n.Attr) {
+	if f.mapping.varies(f.client, &n.Attr) || n.Attr.Kind == inode.Dir && f.mapping.searched.changed(&n.Attr) {
 		return 0
 	}
 	return ttl(n.AttrTTL)

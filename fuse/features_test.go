@@ -1,15 +1,15 @@
 package fuse
 
 import (
-	"fmt"
-	"os"
+	"bytes"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/inode"
 )
@@ -20,8 +20,8 @@ func TestSuits(t *testing.T) {
 		linux418 = gofuse.CAP_POSIX_ACL
 		linux52  = linux418 | gofuse.CAP_EXPLICIT_INVAL_DATA
 		linux511 = linux52 | gofuse.CAP_HANDLE_KILLPRIV_V2
-		linux62  = linux511 | gofuse.CAP_HAS_EXPIRE_ONLY
-		linux66  = linux62 | gofuse.CAP_DIRECT_IO_ALLOW_MMAP
+		linux65  = linux511 | gofuse.CAP_HAS_EXPIRE_ONLY
+		linux66  = linux65 | gofuse.CAP_DIRECT_IO_ALLOW_MMAP
 	)
 	for _, c := range []struct {
 		kernel string
@@ -32,7 +32,7 @@ func TestSuits(t *testing.T) {
 		{"4.18", linux418, 0, "too old: Varve needs Linux 5.2 or newer"},
 		{"5.2", linux52, 3, ""},
 		{"5.11", linux511, 2, ""},
-		{"6.2", linux62, 1, ""},
+		{"6.5", linux65, 1, ""},
 		{"6.6", linux66, 0, ""},
 	} {
 		lacks, err := suits(c.flags)
@@ -42,28 +42,30 @@ func TestSuits(t *testing.T) {
 	}
 }
 
-// A kernel that cannot expire a name by itself gets none to keep, and is told nothing: it would
-// drop all that lies below, with the directories that programs work in.
+// needLongNames skips a test that counts on names to stay cached.
+func needLongNames(t testing.TB, f *tree) {
+	if f.n.Dirs.TTL() != cache.MaxTTL {
+		t.Skip("this mount caches names only briefly")
+	}
+}
+
+// A kernel that cannot expire a name by itself is told nothing: it would drop all that lies below, with the directories
+// that programs work in. The name is waited out.
 func TestKernelWithoutExpiry(t *testing.T) {
 	f, dir := mountTree(t)
-	f.n.Dirs.Names.Store(false)
-	sub := filepath.Join(dir, "dir")
-	look := func() { _ = fusetest.Stat(sub) }
-	d, err := unix.Open(sub, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close(d)
-	for range 2 {
-		if !f.Asks("lookup dir", look) {
-			t.Error("the kernel keeps a name")
+	f.n.Dirs.Timed.Store(true)
+	f.n.Dirs.Shorten(false)
+	look := func() { _ = fusetest.Stat(filepath.Join(dir, "dir")) }
+	fusetest.Eventually(t, "the kernel keeps a name", func() bool { return !f.Asks("lookup dir", look) })
+	f.n.Attach(func(message []byte) error {
+		if bytes.HasSuffix(message, []byte("dir\x00")) {
+			t.Error("the kernel is told to drop a name")
 		}
-		if pending, _, _ := f.n.Dirs.Changed(inode.Root, "dir"); pending {
-			t.Error("the kernel is told to expire a name")
-		}
-	}
-	if got, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", d)); err != nil || got != sub {
-		t.Errorf("the directory is now called %q, %v", got, err)
+		return f.server.channel.Tell(message)
+	}, func() inode.Ino { return inode.Root }, slog.Default())
+	f.n.Entry(inode.Root, "dir")
+	if !f.Asks("lookup dir", look) {
+		t.Error("the kernel still believes the old entry")
 	}
 }
 
@@ -71,6 +73,7 @@ func TestKernelWithoutExpiry(t *testing.T) {
 // absent names only then.
 func TestAbsentNames(t *testing.T) {
 	f, dir := mountTree(t)
+	needLongNames(t, f)
 	look := func() { _ = fusetest.Stat(filepath.Join(dir, "none")) }
 	found := f.n.Dirs.Absent.Load()
 	f.n.Dirs.Absent.Store(true)

@@ -86,6 +86,7 @@ func (f *fileSystem) Forget(nodeid, nlookup uint64) {
 	} else {
 		f.aliases.Forget(inode.Ino(nodeid), nlookup)
 		f.copies.Forget(inode.Ino(nodeid))
+		f.mapping.searched.forget(inode.Ino(nodeid))
 	}
 }
 
@@ -115,7 +116,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	f.dirs.BeginLook(parent)
 	n, err := f.lookup(ctx, parent, name)
 	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, h, &n, name)
-	cacheable := f.dirs.EndLook(parent) && shared && !isStandIn(h)
+	cacheable := f.dirs.EndLook(parent, h) && shared && !isStandIn(h)
 	code = abi.StatusOf(err)
 	switch {
 	case code == gofuse.ENOENT && n.EntryTTL > 0 && cacheable && f.dirs.Absent.Load():

@@ -168,8 +168,16 @@ func (r *reading) Finish() (n int, code gofuse.Status) {
 	return n, code
 }
 
-// ReadSent is transport.Handler's.
-func (f *fileSystem) ReadSent(request uint64) { f.replies.Sent(request) }
+// Sent is transport.Handler's.
+func (f *fileSystem) Sent(h *gofuse.InHeader) {
+	switch h.Opcode {
+	case abi.OpRead:
+		f.replies.Sent(h.Unique)
+	case abi.OpLookup, abi.OpReadDirPlus, abi.OpCreate, abi.OpMkdir, abi.OpMknod, abi.OpSymlink, abi.OpLink,
+		abi.OpUnlink, abi.OpRmdir, abi.OpRename, abi.OpRename2:
+		f.dirs.Sent(h)
+	}
+}
 
 // AnswerHot carries out a request, if it is one of hotOps, and writes the answer to out.
 // It returns the length of the answer. in and out begin at multiples of eight.

@@ -35,8 +35,8 @@ var features = []feature{
 	{flag: gofuse.CAP_POSIX_ACL, since: "4.9", must: "enforces access control lists"},
 	{flag: gofuse.CAP_HANDLE_KILLPRIV_V2, since: "5.11", lack: "each write(2) costs one more request"},
 	// An older kernel drops the whole tree below a name, with working directories and mounts in
-	// it, where it should only look the name up again. So it gets no names to keep.
-	{flag: gofuse.CAP_HAS_EXPIRE_ONLY, since: "6.2", lack: "the kernel caches no names"},
+	// it, where it should only look the name up again. So its names are waited out.
+	{flag: gofuse.CAP_HAS_EXPIRE_ONLY, since: "6.5", lack: "the kernel caches names only briefly"},
 	{flag: gofuse.CAP_DIRECT_IO_ALLOW_MMAP, since: "6.6", lack: "appends to a file that is open for reading go through the page cache"},
 }
 
@@ -66,9 +66,9 @@ func (f *fileSystem) Negotiate(init []byte) error {
 	}
 	f.killsIDs = flags&gofuse.CAP_HANDLE_KILLPRIV_V2 == 0
 	f.mapsDirect = flags&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
-	f.notify.Dirs.Names.Store(flags&gofuse.CAP_HAS_EXPIRE_ONLY != 0)
-	if !proc.SeesCallers() {
-		f.dirs.Shorten(f.store.Mount.Root.Load() != 0)
+	timed := flags&gofuse.CAP_HAS_EXPIRE_ONLY == 0
+	if f.dirs.Timed.Store(timed); timed || !proc.SeesCallers() {
+		f.dirs.Shorten(!timed && f.store.Mount.Root.Load() != 0)
 	}
 	return nil
 }

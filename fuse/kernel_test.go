@@ -22,7 +22,6 @@ import (
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/options"
-	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -59,7 +58,7 @@ func (f *tree) attr(out *gofuse.Attr, node uint64) {
 func (f *tree) entry(out *gofuse.EntryOut, node uint64, cacheable bool) {
 	out.NodeId, out.Generation = node, 1
 	if cacheable {
-		out.SetEntryTimeout(time.Hour)
+		out.SetEntryTimeout(f.n.Dirs.TTL())
 	}
 	out.SetAttrTimeout(f.n.Inodes.Get(inode.Ino(node)).Named(time.Hour))
 	f.attr(&out.Attr, node)
@@ -70,14 +69,14 @@ func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, o
 	ctx := f.server.fs.context(cancel, h)
 	ctx.Waits()
 	f.Enter("lookup " + name)
-	cacheable := f.n.Dirs.EndLook(inode.Ino(h.NodeId))
+	cacheable := f.n.Dirs.EndLook(inode.Ino(h.NodeId), h)
 	switch {
 	case f.server.fs.isProbe(name):
 		out.SetEntryTimeout(time.Hour)
 	case name == "dir":
 		f.entry(out, 2, cacheable)
 	case strings.HasPrefix(name, "none") && cacheable && f.n.Dirs.Absent.Load():
-		out.SetEntryTimeout(time.Hour)
+		out.SetEntryTimeout(f.n.Dirs.TTL())
 	case strings.HasPrefix(name, "none"):
 		return gofuse.ENOENT
 	case strings.HasPrefix(name, "other"):
@@ -89,7 +88,7 @@ func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, o
 }
 
 func (f *tree) GetAttr(_ <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
-	f.n.Dirs.AwaitExpired(context.Background(), inode.Ino(in.NodeId), func() bool { return proc.CallOf(in.Pid) == proc.Repeatable })
+	f.n.Dirs.AwaitExpired(context.Background(), inode.Ino(in.NodeId), in.Pid)
 	q := f.n.Inodes.Question(inode.Ino(in.NodeId), isize.Stat, &in.InHeader)
 	f.Enter(fmt.Sprintf("getattr %d", in.NodeId))
 	if !f.n.Dirs.Pending(inode.Ino(in.NodeId)) {
@@ -102,7 +101,7 @@ func (f *tree) GetAttr(_ <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.Attr
 func (f *tree) Mkdir(_ <-chan struct{}, in *gofuse.MkdirIn, name string, out *gofuse.EntryOut) gofuse.Status {
 	f.n.Dirs.BeginChange(inode.Ino(in.NodeId))
 	f.Enter("mkdir " + name)
-	f.n.Dirs.EndChange(inode.Ino(in.NodeId))
+	f.n.Dirs.EndChange(inode.Ino(in.NodeId), &in.InHeader)
 	return gofuse.EACCES
 }
 
@@ -110,7 +109,7 @@ func (f *tree) Rename(_ <-chan struct{}, in *gofuse.RenameIn, name, newName stri
 	from, to := state.EntryName{Dir: inode.Ino(in.NodeId), Name: name}, state.EntryName{Dir: inode.Ino(in.Newdir), Name: newName}
 	r := f.n.BeginRename(&f.lender, from, to, in.Flags&unix.RENAME_EXCHANGE != 0)
 	f.Enter("rename " + name)
-	r.End(true)
+	r.End(&in.InHeader, true)
 	return gofuse.OK
 }
 
@@ -158,7 +157,7 @@ func mountTree(t testing.TB) (*tree, string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	store, _ := state.Open(nil)
 	n.Inodes.Store = store
-	fs := &fileSystem{store: store, open: handles{saved: store.Handles}, notify: n, ctx: ctx, log: slog.Default()}
+	fs := &fileSystem{store: store, open: handles{saved: store.Handles}, notify: n, dirs: n.Dirs, ctx: ctx, log: slog.Default()}
 	fs.gate.free.Store(true)
 	f := &tree{
 		RawFileSystem: gofuse.NewDefaultRawFileSystem(), n: n, replies: &fs.replies,
@@ -203,6 +202,7 @@ func mountTree(t testing.TB) (*tree, string) {
 func TestEntryMakesTheKernelLookAgain(t *testing.T) {
 	for _, name := range []string{"file", "none"} {
 		f, dir := mountTree(t)
+		needLongNames(t, f)
 		path := filepath.Join(dir, name)
 		look := func() { _ = fusetest.Stat(path) }
 		look()

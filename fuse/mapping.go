@@ -29,9 +29,10 @@ import (
 
 // mapping is what the mount knows of that.
 type mapping struct {
-	all     *auth.User  // everybody was mapped to this user when it was mounted; nil: the kernel checks permissions
-	warned  atomic.Bool // that this is not as the rule has it now
-	callers callers
+	all      *auth.User  // everybody was mapped to this user when it was mounted; nil: the kernel checks permissions
+	warned   atomic.Bool // that this is not as the rule has it now
+	callers  callers
+	searched searched
 }
 
 // mappedTo is the user that the gate has mapped the caller to; else zero. The kernel leaves the mark zero.
@@ -87,17 +88,6 @@ func (f *fileSystem) judge(ctx *transport.Request, check func(*permit.Judge) err
 		return gofuse.OK
 	}
 	return abi.StatusOfInode(client.Judge(ctx, f.client, auth.Actor{User: ctx.As}, check))
-}
-
-// sharesNames reports whether the kernel may cache the names of a directory. It lets root follow every cached name, so
-// it gets none that a mapped root may not look up. Like judge, it must come first.
-func (f *fileSystem) sharesNames(ctx *transport.Request, dir inode.Ino) bool {
-	root, mapped := client.Enforced(f.client).Map(0, 0)
-	if !mapped || root.Uid == 0 || f.mapping.all != nil { // see entryTTL
-		return true
-	}
-	search := func(j *permit.Judge) error { return j.May(j.Inode(dir), inode.MayExec) }
-	return client.Judge(ctx, f.client, auth.Actor{User: root}, search) == nil
 }
 
 // permits is judge for the request that req gives.

@@ -77,6 +77,7 @@ func TestDataWaitsForASlowMachine(t *testing.T) {
 // Somebody who is about to create something follows no old name on his way either.
 func TestEntryWaitsForASlowMachine(t *testing.T) {
 	f, dir := mountTree(t)
+	needLongNames(t, f)
 	path := filepath.Join(dir, "dir", "none")
 	create := func() { _, _ = unix.Open(path, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o644) }
 	create()
@@ -102,9 +103,8 @@ func TestEntryDoesNotWaitForAnotherEntry(t *testing.T) {
 	}()
 	f.AwaitHeld(t)
 	f.n.Entry(inode.Root, "file")
-	f.n.Dirs.Expirer(inode.Root).Await(nil, time.Millisecond) // until it is asleep
 	release()
-	if !timeout.Within(10*time.Second, made) {
+	if !timeout.Within(cache.MaxTTL/2, made) {
 		t.Error("a MKDIR and the expiry wait for each other")
 	}
 }

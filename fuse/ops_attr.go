@@ -8,13 +8,10 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
-	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/isize"
-	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -65,11 +62,14 @@ func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRea
 // getAttr answers only when what the kernel does with a directory's attributes
 // is in order: it follows names in it.
 func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client.Node, error) {
-	ino := f.nodes.Ino(h.NodeId)
-	if err := f.awaitNames(ctx, ino); err != nil {
-		return client.Node{}, err
+	ino, alone := f.nodes.Ino(h.NodeId), f.needsNoMaster(h)
+	if !alone {
+		f.hideNames(ctx, ino)
 	}
-	if f.needsNoMaster(h) {
+	if f.dirs.AwaitExpired(ctx, ino, h.Pid) && f.dirs.Shorten(true) {
+		f.log.Info("a caller that /proc does not show has had to wait: the kernel now caches names only briefly")
+	}
+	if alone {
 		return f.getRoot(ctx, ino)
 	}
 	n, err := f.client.GetAttr(ctx, ino)
@@ -86,24 +86,6 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client
 		n.AttrTTL = 0
 	}
 	return n, err
-}
-
-// awaitNames keeps a caller from the outdated names in a directory. To wait is always right, but takes the names' whole
-// TTL if the caller holds the directory's lock. /proc saves that time: ESTALE makes the kernel give the lock up.
-// The second attempt looks every name up, and so need not wait.
-func (f *fileSystem) awaitNames(ctx *transport.Request, dir inode.Ino) (err error) {
-	call := proc.Other
-	ranOut := f.dirs.AwaitExpired(ctx, dir, func() bool {
-		if call = proc.CallOf(ctx.Thread); call == proc.Repeatable && !f.retries.Repeats(ctx.Thread) {
-			err = status.Stale
-		}
-		return call == proc.Repeatable || call == proc.Pathless
-	})
-	if ranOut && call == proc.Unknown && f.dirs.TTL() == cache.MaxTTL {
-		f.dirs.Shorten(true)
-		f.log.Info("a caller that /proc does not show has had to wait: the kernel now caches names only briefly")
-	}
-	return err
 }
 
 // Statx is asked for when somebody wants to know the time of birth.

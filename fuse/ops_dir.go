@@ -88,7 +88,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		}
 		return true
 	})
-	if !f.dirs.EndLook(dir) {
+	if !f.dirs.EndLook(dir, &in.InHeader) {
 		for _, eo := range outs {
 			eo.SetEntryTimeout(0)
 		}

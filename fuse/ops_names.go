@@ -29,7 +29,7 @@ func (f *fileSystem) make(cancel <-chan struct{}, h *gofuse.InHeader, m wire.Mak
 	shared := f.sharesNames(ctx, m.Parent)
 	f.dirs.BeginChange(m.Parent)
 	n, err := f.client.Make(ctx, m)
-	cacheable := f.dirs.EndChange(m.Parent) && shared
+	cacheable := f.dirs.EndChange(m.Parent, h) && shared
 	if ctx.Killed() {
 		f.notify.Forget(0, state.EntryName{Dir: m.Parent, Name: m.Name})
 	}
@@ -89,7 +89,7 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	shared := f.sharesNames(ctx, parent)
 	f.dirs.BeginChange(parent)
 	n, err := f.client.Link(ctx, ino, parent, name)
-	cacheable := f.dirs.EndChange(parent) && shared
+	cacheable := f.dirs.EndChange(parent, &in.InHeader) && shared
 	if ctx.Killed() {
 		f.notify.Forget(ino, state.EntryName{Dir: parent, Name: name})
 	}
@@ -125,7 +125,7 @@ func (f *fileSystem) remove(cancel <-chan struct{}, h *gofuse.InHeader, name str
 		return code
 	}
 	f.dirs.BeginChange(parent)
-	defer f.dirs.EndChange(parent)
+	defer f.dirs.EndChange(parent, h)
 	by := f.removers.Removing(h.Pid, h.Uid, parent, name)
 	code = abi.StatusOf(f.client.RemoveBy(ctx, parent, name, dir, &by))
 	if ctx.Killed() {
@@ -170,7 +170,7 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 		f.notify.Entry(to.Dir, to.Name)
 		f.notify.Entry(from.Dir, from.Name)
 	}
-	r.End(code == gofuse.OK)
+	r.End(&in.InHeader, code == gofuse.OK)
 	// In these cases the kernel does not change the dentries that it keeps.
 	if ctx.Killed() || standIn {
 		f.notify.Forget(0, from, to)

@@ -166,7 +166,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 			n, file, err = f.client.Create(ctx, m, in.Flags|unix.O_EXCL)
 		}
 	}
-	cacheable := f.dirs.EndChange(m.Parent) && shared
+	cacheable := f.dirs.EndChange(m.Parent, &in.InHeader) && shared
 	if ctx.Killed() {
 		f.notify.Forget(n.Attr.Ino, state.EntryName{Dir: m.Parent, Name: name})
 		if err == nil {

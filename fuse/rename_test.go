@@ -37,9 +37,7 @@ func TestRenameCarriesNoStaleTTL(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f, dir := mountTree(t)
-			if !f.n.Dirs.Names.Load() {
-				t.Skip("this kernel caches no names")
-			}
+			needLongNames(t, f)
 			release, renamed := f.Block("rename file"), make(chan error)
 			go func() {
 				renamed <- unix.Renameat2(unix.AT_FDCWD, filepath.Join(dir, "file"), unix.AT_FDCWD, filepath.Join(dir, "other"), c.flags)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/rig"
 	"github.com/varvefs/varve/wire"
 )
@@ -31,6 +33,86 @@ func TestRenameBesideLockedDirectory(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestRenameBesideStarvedLookup: the kernel starts the TTL of a name when the caller's thread gets a processor again.
+func TestRenameBesideStarvedLookup(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour})
+	here, there := c.Mount(t), c.Mount(t)
+	var allowed, one unix.CPUSet
+	must(t, unix.SchedGetaffinity(0, &allowed))
+	for cpu := 0; one.Count() == 0; cpu++ {
+		if allowed.IsSet(cpu) {
+			one.Set(cpu)
+		}
+	}
+	pin := func() { // the thread ends with its goroutine
+		runtime.LockOSThread()
+		if err := unix.SchedSetaffinity(0, &one); err != nil {
+			t.Error(err)
+		}
+	}
+	var dirs []pair
+	for i := range 4 {
+		p := pair{fmt.Sprint(here, "/", i), fmt.Sprint(there, "/", i)}
+		must(t, os.Mkdir(p.b, 0o755))
+		write(t, p.b+"/old", "")
+		for name := range starvedNames {
+			must(t, unix.Link(p.b+"/old", fmt.Sprint(p.b, "/", name)))
+		}
+		stat(t, p.a+"/old")
+		must(t, os.Remove(p.b+"/old"))
+		write(t, p.b+"/next", "new")
+		for name := range starvedNames { // without a TTL: to renew that, the kernel takes no lock
+			stat(t, fmt.Sprint(p.a, "/", name))
+		}
+		dirs = append(dirs, p)
+	}
+	time.Sleep(inode.ContendedFor)
+	for _, p := range dirs {
+		name := renameBesideStarved(t, p, pin)
+		if stat(t, p.a+name).Size == 0 {
+			t.Fatal("the kernel has the replaced file")
+		}
+	}
+}
+
+const starvedNames = 100
+
+// renameBesideStarved lets a thread of the least priority look names up beside a busy one. When it stands still, it
+// replaces the name at which that is.
+func renameBesideStarved(t *testing.T, p pair, pin func()) (name string) {
+	var all sync.WaitGroup
+	var stop atomic.Bool
+	var at atomic.Int32
+	defer all.Wait()
+	defer stop.Store(true)
+	all.Go(func() {
+		pin()
+		for at.Load() == 0 && !stop.Load() {
+			time.Sleep(time.Millisecond)
+		}
+		err := unix.Setpriority(unix.PRIO_PROCESS, 0, -15)
+		for err == nil && !stop.Load() {
+		}
+	})
+	all.Go(func() {
+		pin()
+		err := unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0)
+		for ; err == nil && !stop.Load(); at.Add(1) {
+			err = unix.Stat(fmt.Sprint(p.a, "/", at.Load()%starvedNames), new(unix.Stat_t))
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	for last := int32(-1); !t.Failed() && (last <= 0 || at.Load() != last); time.Sleep(10 * time.Millisecond) {
+		last = at.Load()
+		name = fmt.Sprint("/", last%starvedNames)
+	}
+	must(t, os.Rename(p.b+"/next", p.b+name))
+	time.Sleep(20 * time.Millisecond) // an expiry that does not wait for the thread is over
+	return name
 }
 
 func renameBesideLockers(t *testing.T, p pair, changes bool) {

@@ -43,6 +43,7 @@ func TestConfinedUsers(t *testing.T) {
 			}
 		}
 		checkPrivateDirectory(t, p)
+		checkDirectoryMadePrivate(t, p)
 	})
 	t.Run("MapAll", func(t *testing.T) {
 		p := confined(t, "all", mappingOf(wire.MapAll))
@@ -111,6 +112,25 @@ func checkPrivateDirectory(t *testing.T, p pair) {
 		must(t, as(1001, 1001, c.use))
 		_, err := os.Stat(dir + c.name)
 		wantDenied(t, "root's stat of "+c.name, err)
+	}
+}
+
+// checkDirectoryMadePrivate: a mapped root follows no name that it has used before.
+func checkDirectoryMadePrivate(t *testing.T, p pair) {
+	denying := acl([3]uint32{aclUserObj, 7, aclNone}, [3]uint32{aclUser, 0, mappedUID}, [3]uint32{aclGroupObj, 5, aclNone},
+		[3]uint32{aclMask, 5, aclNone}, [3]uint32{aclOther, 5, aclNone})
+	for name, hide := range map[string]func(dir string) error{
+		"/chmod-here":  func(dir string) error { return os.Chmod(p.a+dir, 0o700) },
+		"/chmod-there": func(dir string) error { return os.Chmod(p.b+dir, 0o700) },
+		"/acl-there":   func(dir string) error { return unix.Setxattr(p.b+dir, "system.posix_acl_access", denying, 0) },
+	} {
+		must(t, errors.Join(os.Mkdir(p.b+name, 0o755), os.Chown(p.b+name, 1001, 1001)))
+		write(t, p.b+name+"/file", "text")
+		stat(t, p.a+name+"/file")
+		must(t, as(1001, 1001, func() error { return hide(name) }))
+		_, _ = os.ReadDir(p.a) // brings the directory's attributes
+		_, err := os.Stat(p.a + name + "/file")
+		wantDenied(t, "root's stat in "+name, err)
 	}
 }
 

@@ -62,7 +62,7 @@ const noName = ".varve-probe"
 
 // Probe begins one. A kernel that cannot expire a name without dropping it is asked only for its lock.
 func (n *Invalidator) Probe(at state.EntryName) *Probe {
-	if !n.Dirs.Names.Load() {
+	if n.Dirs.Timed.Load() {
 		at.Name = noName
 	}
 	p := &Probe{n: n, at: at}

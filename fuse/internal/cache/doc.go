@@ -28,6 +28,7 @@
 // Pages behind one that is held for a request which the kernel has not sent yet stay for longer. Until they are gone, the
 // programs that ask for the file's attributes wait; they hold nothing that the drop needs.
 //
+// An expiry first waits for the answers that the kernel has yet to apply (answers.go).
 // A rename moves the kernel's entry with its TTL, so that the new name may have to be expired (rename.go).
 //
 // The kernel keeps a size and a mode of its own for each file. Package isize says what to do about them; size.go,

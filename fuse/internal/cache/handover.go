@@ -120,8 +120,8 @@ func (n *Invalidator) Export() *state.Handover {
 		s := &n.Dirs.shards[i]
 		s.mu.Lock()
 		for dir, e := range s.m {
-			for name := range e.byName {
-				h.Names[dir] = append(h.Names[dir], name)
+			if len(e.queue) > 0 {
+				h.Names[dir] = slices.Clone(e.queue)
 			}
 		}
 		s.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/timeout"
 )
 
-// Host is all that the waits for sizes and pages need of Linux. They start no goroutine and block on nothing but through
+// Host is all that the waits for names, sizes and pages need of Linux. They start no goroutine and block on nothing but through
 // it, so that the tests of package isize can run them against a model.
 type Host interface {
 	Now() time.Time
@@ -26,7 +26,9 @@ type Host interface {
 	Send(by *notify.Sender, tell func([]byte) error, message []byte) error
 	Await(n notify.Notice, asleep time.Duration) (done bool)
 
+	Shows(thread uint32) bool
 	State(thread uint32) proc.State
+	Walk(thread uint32) proc.Walk
 	RunTime(thread uint32) (d time.Duration, known bool)
 	HoldsNoFileLock(thread uint32, forRead bool) bool
 
@@ -45,6 +47,8 @@ func (linux) Send(by *notify.Sender, tell func([]byte) error, b []byte) error {
 	return by.Send(tell, b)
 }
 func (linux) Await(n notify.Notice, d time.Duration) bool { return n.Await(d) }
+func (linux) Shows(t uint32) bool                         { return proc.Shows(t) }
+func (linux) Walk(t uint32) proc.Walk                     { return proc.WalkOf(t) }
 func (linux) State(t uint32) proc.State                   { return proc.StateOf(t) }
 func (linux) RunTime(t uint32) (time.Duration, bool)      { return proc.RunTime(t) }
 func (linux) HoldsNoFileLock(t uint32, forRead bool) bool { return proc.HoldsNoFileLock(t, forRead) }
@@ -68,6 +72,9 @@ func (l linux) Open(node uint64, byName bool) (self.Opened, error) {
 	return self.Mount{Dir: l.inodes.Store.Mountpoint(), Connection: l.inodes.Store.Mount.Connection}.Open(node, byName)
 }
 
+// The pauses between looks at something in the kernel.
+const shortestPause, longestPause = 50 * time.Microsecond, 5 * time.Millisecond
+
 // forever is the limit of a wait that has none.
 const forever = time.Duration(math.MaxInt64)
 
@@ -76,8 +83,7 @@ func (o *Inode) since(t time.Time) time.Duration { return o.host.Now().Sub(t) }
 // poll waits for something in the kernel that sends no signal: until holds is true or done is closed, and at most for
 // limit. The end of ctx does not end it: the step is also for the sake of other programs.
 func (o *Inode) poll(ctx context.Context, done <-chan struct{}, limit time.Duration, holds func() bool) {
-	const shortest, longest = 50 * time.Microsecond, 5 * time.Millisecond
-	for begin, pause := o.host.Now(), shortest; !holds() && o.since(begin) <= limit; pause = min(2*pause, longest) {
+	for begin, pause := o.host.Now(), shortestPause; !holds() && o.since(begin) <= limit; pause = min(2*pause, longestPause) {
 		if caller.Waits(ctx); o.host.Sleep(pause, done) {
 			return
 		}

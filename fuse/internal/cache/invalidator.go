@@ -69,7 +69,8 @@ type Invalidator struct {
 
 // NewInvalidator makes an Invalidator for one mount.
 func NewInvalidator() *Invalidator {
-	n := &Invalidator{Dirs: newDirs(), Inodes: newInodes(), again: map[inode.Ino]int{}}
+	n := &Invalidator{Inodes: newInodes(), again: map[inode.Ino]int{}}
+	n.Dirs = newDirs(n.Inodes)
 	n.own.byThread = map[uint32]*OwnCall{}
 	return n
 }
@@ -84,44 +85,27 @@ func (n *Invalidator) Attach(tell func([]byte) error, root func() inode.Ino, log
 func (n *Invalidator) Detach() { n.ch.Store(nil) }
 
 // Entry makes the kernel look names up again. It never blocks; when it returns,
-// nobody who begins to look for one of them gets the old answer.
-func (n *Invalidator) Entry(parent inode.Ino, names ...string) {
-	if n.ch.Load() == nil {
-		return
+// nobody who begins to look for one of them gets the old answer. pending: the kernel may have had one.
+func (n *Invalidator) Entry(parent inode.Ino, names ...string) (pending bool) {
+	if n.ch.Load() == nil || len(names) == 0 {
+		return false
 	}
-	var cached, start bool
-	var again []string
-	for _, name := range names {
-		pending, first, later := n.Dirs.Changed(parent, name)
-		if cached, start = cached || pending, start || first; later {
-			again = append(again, name)
-		}
+	pending, settles := n.Dirs.changed(parent, names)
+	n.log.Debug("names changed elsewhere", "dir", parent, "name", names[0], "count", len(names), "cached", pending)
+	if pending {
+		n.expire(parent, settles)
 	}
-	n.log.Debug("names changed elsewhere", "dir", parent, "names", names[:min(len(names), 1)], "count", len(names), "cached", cached)
-	if !cached {
-		return
-	}
-	n.Attr(parent)
-	if start {
-		go n.expire(parent)
-	}
-	if len(again) > 0 {
-		time.AfterFunc(replyGrace, func() {
-			for _, name := range again {
-				if n.Dirs.again(parent, name) {
-					go n.expire(parent)
-				}
-			}
-		})
-	}
+	return pending
 }
 
-// expire empties the queue of a directory.
-func (n *Invalidator) expire(parent inode.Ino) {
-	by := n.Dirs.Expirer(parent)
-	for name, ok := n.Dirs.next(parent, 0); ok; name, ok = n.Dirs.next(parent, 1) {
-		_ = n.send(by, notify.EncodeEntry(n.nodes.Node(parent), name, notify.ExpireOnly))
-	}
+// expire begins to expire the names that are pending in a directory, and keeps callers from them meanwhile.
+func (n *Invalidator) expire(dir inode.Ino, settles bool) {
+	n.Attr(dir)
+	n.Inodes.Host.Go(func(by *notify.Sender) {
+		n.Dirs.expire(dir, settles, func(name string) {
+			_ = n.send(by, notify.EncodeEntry(n.nodes.Node(dir), name, notify.ExpireOnly))
+		})
+	})
 }
 
 // Attr makes the kernel ask for the attributes and access lists again. It takes no
@@ -307,13 +291,16 @@ func (n *Invalidator) dropNow(by *notify.Sender, o *Inode, s Span) {
 	o.forgotAll(lent, s)
 }
 
+// replyGrace is after what time the kernel is told once more of an inode that it did not know.
+const replyGrace = 50 * time.Millisecond
+
 // sendInode makes the kernel ask for an inode's attributes again, and drops pages from off on.
 // An inode that the kernel does not know it may be about to learn of, from an answer that is older
 // than this: then it is told once more.
 func (n *Invalidator) sendInode(by *notify.Sender, ino inode.Ino, off, length int64) {
 	if errors.Is(n.send(by, notify.EncodeInode(n.nodes.Node(ino), off, length)), unix.ENOENT) {
 		n.countAgain(ino, 1)
-		time.AfterFunc(10*replyGrace, func() {
+		time.AfterFunc(replyGrace, func() {
 			defer n.countAgain(ino, -1)
 			if o := n.Inodes.Get(ino); o != nil {
 				if _, needed := o.recallAttrs(); !needed {

@@ -1,6 +1,8 @@
 package cache
 
 import (
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
@@ -38,35 +40,39 @@ func (n *Invalidator) BeginRename(names NameLender, from, to state.EntryName, ex
 	return r
 }
 
-// End ends it. moved: it has succeeded.
-func (r *Renaming) End(moved bool) {
+// End ends the request h. moved: it has succeeded.
+func (r *Renaming) End(h *gofuse.InHeader, moved bool) {
 	// The client is asked first: what it no longer counts as lent it has passed on to the Invalidator.
 	fromLent, fromBacked := r.names.NameLent(r.from.Dir, r.from.Name)
 	toLent, toBacked := r.names.NameLent(r.to.Dir, r.to.Name)
-	fromCool := r.n.Dirs.EndChange(r.from.Dir)
+	fromCool := r.n.Dirs.endChange(r.from.Dir, h)
 	toCool := fromCool
 	if r.to.Dir != r.from.Dir {
-		toCool = r.n.Dirs.EndChange(r.to.Dir)
+		toCool = r.n.Dirs.endChange(r.to.Dir, h)
+		r.n.Dirs.moved(r.from.Dir, r.to.Dir)
 	}
-	if !moved || !r.n.Dirs.Names.Load() {
+	if !moved {
 		return
 	}
 	backed := fromBacked && toBacked
-	forth := r.n.Dirs.expiring(r.from) || (r.fromLent || fromLent) && !(backed && toCool)
-	back := r.exchange && (r.n.Dirs.expiring(r.to) || (r.toLent || toLent) && !(backed && fromCool))
+	forth := r.n.Dirs.outdated(r.from) || (r.fromLent || fromLent) && !(backed && toCool)
+	back := r.exchange && (r.n.Dirs.outdated(r.to) || (r.toLent || toLent) && !(backed && fromCool))
 	if forth {
-		r.expire(r.to)
+		r.expire(h, r.from, r.to)
 	}
 	if back {
-		r.expire(r.from)
+		r.expire(h, r.to, r.from)
 	}
 }
 
-// expire is Invalidator.Entry for a name that the rename is about to give a dentry.
-func (r *Renaming) expire(name state.EntryName) {
-	start := r.n.Dirs.unbacked(name)
-	r.n.Attr(name.Dir)
-	if start {
-		go r.n.expire(name.Dir)
+// expire is Invalidator.Entry for a name that the rename is about to give the dentry of another. Where names are waited
+// out, the old directory becomes hot, so that the next renames out of it move no TTL.
+func (r *Renaming) expire(h *gofuse.InHeader, old, name state.EntryName) {
+	d := r.n.Dirs
+	if d.Timed.Load() && !r.n.Entry(old.Dir, old.Name) {
+		return
 	}
+	d.answered(h, 0, d.now()) // the expiry must follow the move
+	d.unbacked(name)
+	r.n.expire(name.Dir, true)
 }

@@ -34,6 +34,9 @@ func inNamespace(kind string, number uint64) bool {
 	return st.Ino == number
 }
 
+// Shows reports whether the number that a request has for its thread is one of /proc.
+func Shows(thread uint32) bool { return thread != 0 && isOwn() }
+
 // isOwn says whether /proc is that of this process's PID namespace, whose numbers the requests have.
 var isOwn = sync.OnceValue(func() bool {
 	self, _ := os.Readlink("/proc/self")

@@ -1,7 +1,9 @@
 package proc
 
 import (
+	"fmt"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -23,19 +25,23 @@ func TestLooks(t *testing.T) {
 	}
 }
 
-func TestCallIn(t *testing.T) {
-	const rest = " 0x0 0x0 0x0 0x7ffc1200f000 0x7f5"
-	for line, want := range map[string]Call{
-		"": Unknown, "0 0x0 0x0 0x0 0x0 0x0 0x0 0x0 0x0": Unknown, // a thread of the kernel
-		"257 0xffffff9c 0x7f 0x80241" + rest: Repeatable, // openat with O_CREAT
-		"257 0xffffff9c 0x7f 0x80000" + rest: Other,
-		"280 0xffffff9c 0x7f 0x0" + rest:     Repeatable, // utimensat
-		"280 0x3 0x0 0x0" + rest:             Pathless,   // futimens
-		"5 0x3 0x7f 0x0" + rest:              Other,      // fstat and bind would return ESTALE
-		"49 0x3 0x7f 0x6e" + rest:            Other,
+func TestWalkIn(t *testing.T) {
+	const asks = "request_wait_answer fuse_do_getattr fuse_permission inode_permission "
+	for frames, want := range map[string]Walk{
+		"": Unknown,
+		asks + "link_path_walk.part.0.constprop.0 path_openat do_filp_open": Walking,
+		asks + "lookup_open.isra.0 path_openat do_filp_open":                Walked,
+		asks + "may_delete_dentry vfs_unlink":                               Walked,
+		asks + "vfs_mknod unix_bind":                                        Walked,
+		asks + "lookup_one_common lookup_one ovl_do_remove vfs_unlink":      Unknown,
+		asks + "vfs_linked_in_later":                                        Unknown,
 	} {
-		if got := callIn(line); got != want && runtime.GOARCH == "amd64" {
-			t.Errorf("%q: %v, want %v", line, got, want)
+		var stack []byte
+		for name := range strings.FieldsSeq(frames) {
+			stack = fmt.Appendf(stack, "[<0>] %s+0xd7/0x1e0\n", name)
+		}
+		if got := walkIn(stack); got != want {
+			t.Errorf("%q: %v, want %v", frames, got, want)
 		}
 	}
 }

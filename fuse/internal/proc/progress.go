@@ -2,6 +2,7 @@ package proc
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -28,7 +29,7 @@ type State byte
 const (
 	Runnable State = 'R' // it runs, or waits for a processor
 	Blocked  State = 'D' // it waits for a lock of the kernel
-	Absent   State = 'X' // it has ended, or /proc does not show it
+	Absent   State = 'X' // it has ended
 )
 
 // StateOf returns that of a thread.
@@ -36,7 +37,7 @@ func StateOf(thread uint32) State {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
 	if _, state, found := bytes.Cut(status, []byte("\nState:\t")); found && len(state) > 0 {
 		return State(state[0])
-	} else if os.IsNotExist(err) {
+	} else if err != nil && errors.Is(unix.Kill(int(thread), 0), unix.ESRCH) {
 		return Absent
 	}
 	return 0

@@ -239,9 +239,7 @@ func (b *Frame) send() error {
 
 // sent ends a request: the kernel has the answer.
 func (r *Conn) sent(b *Frame) {
-	if b.opcode == abi.OpRead {
-		r.handler.ReadSent(b.unique)
-	}
+	r.handler.Sent(abi.Header(b.Request()))
 	if b.direct {
 		b.direct = false
 		r.calls.order.answered(b.unique)

@@ -38,8 +38,8 @@ type Handler interface {
 	Answered(h *gofuse.InHeader, code gofuse.Status)
 	// Forget carries out a FORGET, which has no answer.
 	Forget(node, lookups uint64)
-	// ReadSent says that the answer to a READ is with the kernel, or lost.
-	ReadSent(request uint64)
+	// Sent says that the answer to a request is with the kernel, or lost.
+	Sent(h *gofuse.InHeader)
 }
 
 // PendingRead is a READ that waits for a disk or a chunkserver. Finish may wait unless Took or Arrived has said true.
