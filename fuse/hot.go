@@ -169,13 +169,13 @@ func (r *reading) Finish() (n int, code gofuse.Status) {
 }
 
 // Sent is transport.Handler's.
-func (f *fileSystem) Sent(h *gofuse.InHeader) {
-	switch h.Opcode {
+func (f *fileSystem) Sent(opcode, thread uint32, request uint64) {
+	switch opcode {
 	case abi.OpRead:
-		f.replies.Sent(h.Unique)
+		f.replies.Sent(request)
 	case abi.OpLookup, abi.OpReadDirPlus, abi.OpCreate, abi.OpMkdir, abi.OpMknod, abi.OpSymlink, abi.OpLink,
 		abi.OpUnlink, abi.OpRmdir, abi.OpRename, abi.OpRename2:
-		f.dirs.Sent(h)
+		f.dirs.Sent(thread, request)
 	}
 }
 

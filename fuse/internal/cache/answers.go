@@ -61,12 +61,12 @@ func (t *answers) add(h *gofuse.InHeader, dir inode.Ino, now time.Time) {
 }
 
 // sent notes that the kernel has the answer to a request, and has woken its thread.
-func (t *answers) sent(h *gofuse.InHeader) {
-	s := t.lock(h.Pid)
+func (t *answers) sent(thread uint32, request uint64) {
+	s := t.lock(thread)
 	defer s.mu.Unlock()
-	if a, ok := s.m[h.Pid]; ok && a.request == h.Unique {
+	if a, ok := s.m[thread]; ok && a.request == request {
 		a.sent = true
-		s.m[h.Pid] = a
+		s.m[thread] = a
 	}
 }
 

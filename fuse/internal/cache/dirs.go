@@ -186,7 +186,7 @@ func (d *Dirs) answered(h *gofuse.InHeader, dir inode.Ino, now time.Time) {
 }
 
 // Sent notes that the kernel has the answer to a request.
-func (d *Dirs) Sent(h *gofuse.InHeader) { d.answers.sent(h) }
+func (d *Dirs) Sent(thread uint32, request uint64) { d.answers.sent(thread, request) }
 
 // changed notes that another mount has changed names in ino. pending says that the kernel may have the old entries.
 // Then expire must follow, with settles.

@@ -109,7 +109,7 @@ func TestStarvedThreadIsWaitedFor(t *testing.T) {
 			d.inodes.Host.(*namesKernel).threads[1].state = state
 			d.BeginLook(3)
 			d.EndLook(3, h)
-			d.Sent(h)
+			d.Sent(h.Pid, h.Unique)
 			begin := time.Now()
 			d.answers.await(d.inodes.Host, 4)
 			elsewhere := time.Since(begin)

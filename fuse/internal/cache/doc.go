@@ -35,5 +35,6 @@
 // refresh.go and readers.go do it. A notification about an open inode is sent only when the kernel has something to
 // forget (grants.go).
 //
-// Locks: inodeShard.mu, then Inode.mu, then those of package state. None is held during a notification.
+// Locks: inodeShard.mu, then Inode.mu, then those of package state; or dirShard.mu, then answerShard.mu. None is held
+// during a notification.
 package cache

@@ -156,7 +156,7 @@ func (k *namesKernel) ask(p *thread, handle func(h *gofuse.InHeader)) {
 	p.state = 'S'
 	k.outside(func() { handle(h) })
 	k.pause(p, 'S')
-	k.n.Dirs.Sent(h)
+	k.n.Dirs.Sent(h.Pid, h.Unique)
 	k.pause(p, proc.Runnable)
 }
 

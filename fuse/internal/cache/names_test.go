@@ -37,7 +37,11 @@ func TestNames(t *testing.T) {
 		"older, outsider": {namesHost{timed: true, outsiders: true}, quick},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range seeds.Of(t, *nameSeeds) {
+			n := *nameSeeds
+			if c.noProc || testing.Short() { // such a host polls much
+				n /= 10
+			}
+			for seed := range seeds.Of(t, n) {
 				synctest.Test(t, func(t *testing.T) {
 					w := &namesWorld{namesKernel: newNamesKernel(t, c.namesHost)}
 					w.run(seed, c.most)

@@ -26,7 +26,7 @@ func TestAnswerIsNeverDropped(t *testing.T) {
 	}
 	defer unix.Close(device[0])
 	defer unix.Close(device[1])
-	r := &Conn{log: slog.New(slog.DiscardHandler)}
+	r := &Conn{log: slog.New(slog.DiscardHandler), handler: new(flat)}
 	r.frames.init(nil)
 	for result, again := range map[int]bool{
 		abi.OutHeaderSize: false, -int(unix.ENOENT): false, -int(unix.ENODEV): false,

@@ -239,7 +239,7 @@ func (b *Frame) send() error {
 
 // sent ends a request: the kernel has the answer.
 func (r *Conn) sent(b *Frame) {
-	r.handler.Sent(abi.Header(b.Request()))
+	r.handler.Sent(b.opcode, b.thread, b.unique)
 	if b.direct {
 		b.direct = false
 		r.calls.order.answered(b.unique)

@@ -31,6 +31,8 @@ type flat struct {
 	far   farServer // is asked for names that begin with "far"
 }
 
+func (*flat) Sent(_, _ uint32, _ uint64) {}
+
 func (*flat) Forget(_, _ uint64)            {}
 func (*flat) Negotiate([]byte) error        { return nil }
 func (*flat) Admit(_, _ []byte) (int, bool) { return 0, false }

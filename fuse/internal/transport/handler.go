@@ -39,7 +39,7 @@ type Handler interface {
 	// Forget carries out a FORGET, which has no answer.
 	Forget(node, lookups uint64)
 	// Sent says that the answer to a request is with the kernel, or lost.
-	Sent(h *gofuse.InHeader)
+	Sent(opcode, thread uint32, request uint64)
 }
 
 // PendingRead is a READ that waits for a disk or a chunkserver. Finish may wait unless Took or Arrived has said true.
