@@ -255,6 +255,10 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	to.open.BeginChange(true) // the kernel drops its pages only after the answer, and a read may raise the size first
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, off, int64(min(in.Len, copyMost)))
 	f.endChange(ctx, to, isize.Change{Off: off, End: off + n, At: off, Bypass: true})
+	// Before Linux 5.16 a copy does not raise the kernel's size. No flag tells that, so one of a later kernel stands in.
+	if n > 0 && !f.mapsDirect {
+		_, _ = f.updateSize(ctx, to.Ino, new(f.inodes.Question(to.Ino, isize.Locked, &in.InHeader))) // the next call meets an error
+	}
 	f.wroteBesideTrash(ctx, to.open)
 	if ctx.Killed() {
 		f.notify.Forget(to.Ino)

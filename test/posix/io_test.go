@@ -35,7 +35,9 @@ func TestIO(t *testing.T) {
 		"AppendSetLater":   testAppendSetLater,
 		"Sparse":           testSparse,
 		"Allocate":         testAllocate,
+		"ZeroRange":        testZeroRange,
 		"CopyRange":        testCopyRange,
+		"CopyExtends":      testCopyExtends,
 		"TruncateAndWrite": testTruncateAndWrite,
 		"RandomModel":      testRandomModel,
 		"OpenTruncated":    testOpenTruncated,
@@ -347,18 +349,42 @@ func testAllocate(t *testing.T, dir string) {
 	must(t, unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 2<<20, 1<<20))
 	want(t, "size after keep size", stat(t, name).Size, 2<<20)
 	must(t, unix.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 1000, 10000))
-	must(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, 500000, 5000))
-	must(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, 2<<20, 100))
-	want(t, "size after zero range", stat(t, name).Size, 2<<20+100)
 	clear(data[1000:11000])
-	clear(data[500000:505000])
-	data = append(data, make([]byte, 1<<20+100)...)
+	data = append(data, make([]byte, 1<<20)...)
 	got, err := os.ReadFile(name)
 	must(t, err)
 	want(t, "bytes", bytes.Equal(got, data), true)
 	if err := unix.Fallocate(fd, unix.FALLOC_FL_COLLAPSE_RANGE, 0, 4096); !errors.Is(err, unix.EOPNOTSUPP) {
 		t.Errorf("collapse: %v", err)
 	}
+}
+
+func testZeroRange(t *testing.T, dir string) {
+	if !kernel(t).zeroRange {
+		t.Skip("this kernel has no FALLOC_FL_ZERO_RANGE for FUSE")
+	}
+	name := filepath.Join(dir, "file")
+	data := noise(4, 1<<20)
+	must(t, os.WriteFile(name, data, 0o644))
+	fd := int(open(t, name, os.O_RDWR).Fd())
+	must(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, 500000, 5000))
+	must(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, 2<<20, 100))
+	want(t, "size after zero range", stat(t, name).Size, 2<<20+100)
+	clear(data[500000:505000])
+	wantText(t, name, string(data)+string(make([]byte, 1<<20+100)))
+}
+
+// A mapping goes by the kernel's size, and does not ask for a newer one.
+func testCopyExtends(t *testing.T, dir string) {
+	page := int64(os.Getpagesize())
+	write(t, dir+"/file", "text")
+	f := open(t, dir+"/file", os.O_RDWR)
+	_, err := unix.CopyFileRange(int(f.Fd()), new(int64), int(f.Fd()), new(page), 4, 0)
+	must(t, err)
+	if size := kernelSize(t, f); size != page+4 {
+		t.Fatalf("the kernel has the size %d, want %d", size, page+4)
+	}
+	want(t, "the mapped copy", string(mapFirst(t, f, int(page)+4)[page:]), "text")
 }
 
 func testCopyRange(t *testing.T, dir string) {

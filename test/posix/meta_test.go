@@ -66,6 +66,9 @@ func stat(t *testing.T, path string) unix.Stat_t {
 }
 
 func testBtime(t *testing.T, dir string) {
+	if !kernel(t).btime {
+		t.Skip("this kernel has no times of birth for FUSE")
+	}
 	before := time.Now().Add(-time.Second)
 	name := filepath.Join(dir, "file")
 	write(t, name, "x")
@@ -119,6 +122,9 @@ func testTimes(t *testing.T, dir string) {
 }
 
 func testTmpfile(t *testing.T, dir string) {
+	if !kernel(t).tmpfile {
+		t.Skip("this kernel has no O_TMPFILE for FUSE")
+	}
 	fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_RDWR, 0o640)
 	must(t, err)
 	f := os.NewFile(uintptr(fd), "tmpfile")

@@ -110,7 +110,7 @@ func (s snapCase) readOnly(t *testing.T) {
 	before := stat(t, file)
 	for what, err := range map[string]error{
 		"write": opens(file, unix.O_WRONLY), "O_TRUNC": opens(file, unix.O_TRUNC), "truncate": os.Truncate(file, 0),
-		"create": opens(dir+"/x", unix.O_CREAT), "O_TMPFILE": opens(dir, unix.O_TMPFILE|unix.O_RDWR),
+		"create": opens(dir+"/x", unix.O_CREAT),
 		"mkdir": os.Mkdir(dir+"/x", 0o755), "symlink": os.Symlink("x", dir+"/x"), "unlink": unix.Unlink(file),
 		"chmod": os.Chmod(dir, 0), "chown": os.Chown(file, 1, 1), "utimes": unix.Utimes(file, nil),
 		"setxattr": unix.Setxattr(file, "user.y", nil, 0), "removexattr": unix.Removexattr(file, "user.x"),
@@ -123,6 +123,9 @@ func (s snapCase) readOnly(t *testing.T) {
 		"move .snapshot": unix.Rename(s.b+"/.snapshot", s.b+"/x"), "hide it": unix.Rename(s.b+"/sub", s.b+"/.snapshot"),
 	} {
 		wantErrno(t, what, err, unix.EROFS)
+	}
+	if kernel(t).tmpfile {
+		wantErrno(t, "O_TMPFILE", opens(dir, unix.O_TMPFILE|unix.O_RDWR), unix.EROFS)
 	}
 	same(t, "afterwards", describe(t, s.b+"/.snapshot/s/sub", true), was)
 	want(t, "attributes after reading", stat(t, file), before)
