@@ -249,13 +249,15 @@ mutate:
 test-ha: needs build
 	$(FULL) VARVE_HA=$(HA) $(GOTEST) -count=1 -v -timeout 24h -run TestLong ./test/ha
 
-# Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=linux-image-... takes
-# another one of apt's, RUN=TestIO/Mmap, RUN=Torment or RUN=TestLinearizable/quiet other tests; test/vm/run.sh has more.
-test-vm: build
+# Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=5.10, 6.1 or 6.12 takes that
+# of Debian 11, 12 or 13. ARCH=arm64 runs fewer tests, with pages of 16 KiB. RUN=TestIO/Mmap, RUN=Torment or
+# RUN=TestLinearizable/quiet selects tests; test/vm/run.sh has more options. Runs at the same time need a DIR each.
+test-vm: export GOARCH = $(or $(ARCH),amd64)
+test-vm:
 	mkdir -p $(DIR)-vm
-	$(GOTEST) -c -o $(DIR)-vm/ ./test/posix ./test/vm ./test/restarts ./test/system
+	$(MAKE) --no-print-directory build BIN=$(DIR)-vm/varve
+	$(GOTEST) -vet=off -c -o $(DIR)-vm/ ./test/posix ./test/vm ./test/restarts ./test/system
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o $(DIR)-vm/ ./test/torment
-	cp $(BIN) $(DIR)-vm/varve
 	test/vm/run.sh $(DIR)-vm
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;

@@ -8,12 +8,13 @@ ln -s /proc/self/mounts /etc/mtab
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
+mkdir /dev/shm
 mount -t tmpfs -o size=6g tmp /tmp
-for module in fuse nfsd nfsv3 nfsv4; do modprobe $module; done
+for module in fuse overlay nfsd nfsv3 nfsv4; do modprobe -q $module; done # some are built in
 mount -t fusectl fusectl /sys/fs/fuse/connections
 mount -t nfsd nfsd /proc/fs/nfsd
 mount -t rpc_pipefs pipes /var/lib/nfs/rpc_pipefs
-touch /var/lib/nfs/etab /var/lib/nfs/rmtab
+touch /etc/fuse.conf /var/lib/nfs/etab /var/lib/nfs/rmtab
 printf 'root:x:0:0::/:/bin/sh\n_rpc:x:101:65534::/:/bin/sh\nstatd:x:102:65534::/:/bin/sh\n' >/etc/passwd
 echo 'nobody:x:65534:65534::/:/bin/sh' >>/etc/passwd
 printf 'root:x:0:\nnogroup:x:65534:\n' >/etc/group
@@ -23,14 +24,20 @@ hostname vm
 ip link set lo up
 ip address add 10.0.0.1/24 dev lo
 mount -t debugfs debug /sys/kernel/debug
-echo "Linux $(uname -r), $(nproc) processors, preemption: $(cat /sys/kernel/debug/sched/preempt)"
-grep -qF '(full)' /sys/kernel/debug/sched/preempt || { echo 'preempt=full is not in force'; poweroff -f; }
+preemption=$(cat /sys/kernel/debug/sched/preempt 2>/dev/null) # only where it can be chosen at boot
+echo "Linux $(uname -rm), $(nproc) processors, pages of $(awk '/^KernelPageSize/ { print $2; exit }' /proc/self/smaps) KiB," \
+  "preemption: ${preemption:-as built}"
+case $preemption in '' | *'(full)'*) ;; *) echo 'preempt=full is not in force'; poweroff -f ;; esac
 
 . /settings
 only=$RUN
 failed=
-/bin/posix.test -test.v -test.short -test.run "${only:-^Test(IO|TwoMounts|UnusualCalls|FileHandles|SnapDir|LostLocks|LocalLocks)$}" || failed=1
+usual='IO|TwoMounts|Names|CallsMeetRemovals|UnusualCalls|Rights|FileHandles|GenerationOfRoot|SnapDir|LostLocks|LocalLocks'
+/bin/posix.test -test.v -test.short -test.run "${only:-^Test($usual)$}" || failed=1
+[ "$ARCH" = amd64 ] || only=${only:-Torment}
 VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$RESTARTS /bin/restarts.test -test.v -test.run "$only" || failed=1
+# Rows of test/calls that the kernel refuses for FUSE.
+if /bin/posix.test -test.v -test.run TestIO/ZeroRange | grep -q -- '--- SKIP'; then SKIP=${SKIP:+$SKIP|}ZERO_RANGE; fi
 if echo Torment | grep -Eq "$only"; then
   VARVE_CHUNKD_SEGMENT_SIZE=4MiB torment -varve /bin/varve -state /tmp/torment -for "${TORMENT:-$RESTARTS}" -files 2 \
     -faults "${FAULTS:-reload,worker,host}" -rows "$ROWS" -skip "$SKIP" $ARGS || { failed=1; tail -n 20 /tmp/torment/*.log; }
