@@ -266,13 +266,14 @@ test-vm:
 # FILLED=85 fills the disks to so many percent, and loses one every few minutes. ROWS and SKIP are regular expressions
 # that select rows of test/calls, such as ROWS='^append/aio'. ARGS=-ssd has hard disks with SSDs, and loses those;
 # it also cuts the power of all servers at once, which FAULTS=power does alone. With -devices the SSDs are whole devices.
+# SETTINGS=root,read-only,own-pids,docker-caps,user says how the mounts run; by default in all these ways.
 # ARGS=-help lists further options.
 TORMENT ?= 2h
 ON      ?=
 FAULTS  ?=
 torment: needs build
 	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' -full $(or $(FILLED),0) \
-	  -rows '$(ROWS)' -skip '$(SKIP)' $(ARGS) $(ON)
+	  -rows '$(ROWS)' -skip '$(SKIP)' -settings '$(SETTINGS)' $(ARGS) $(ON)
 
 # The time SITE in the life of a site, as root: eight mounts with builds, logs, a database, shared checkpoints and
 # torment; quotas, limits, trash, snapshots and a mirror; a failover, a reload or a lost disk every three minutes. It
@@ -291,14 +292,16 @@ restarts: needs build
 	VARVE_RELOAD=$(abspath $(BIN)) $(GOTEST) -count=1 -run '^TestTwoMounts$$' ./test/posix
 	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -for $(RESTARTS) -faults reload,worker
 
-# Checks histories for linearizability, for the time LINEAR each: of four mounts, of one, with direct_io, with a mount of
-# each release since 0.4.0, while leaders are killed, and with writers of one file under all faults. Then follows logs
-# with tail for as long.
-# RUN=TestLinearizable/quiet runs one of them. ROWS and SKIP are as for torment.
+# Checks histories for linearizability, for the time LINEAR each: of four mounts, of names, of one mount, with
+# direct_io, with a mount of each release since 0.4.0, while leaders are killed, and with writers of one file under all
+# faults. Then follows logs with tail for as long. The tests get no PID namespace of their own, in which even root's
+# mount would run in a slower mode.
+# RUN=TestLinearizable/quiet runs one of them. ROWS, SKIP and SETTINGS are as for torment.
 LINEAR  ?= 10m
 .PHONY: linear
-linear: needs
-	$(FULL) VARVE_LINEAR=$(LINEAR) VARVE_ROWS='$(ROWS)' VARVE_SKIP_ROWS='$(SKIP)' \
+linear: needs build
+	$(FULL) VARVE_LINEAR=$(LINEAR) VARVE_ROWS='$(ROWS)' VARVE_SKIP_ROWS='$(SKIP)' VARVE_SETTINGS='$(SETTINGS)' \
+	  VARVE_TEST_ISOLATED=1 VARVE_PROGRAM=$(abspath $(BIN)) \
 	  $(GOTEST) -count=1 -timeout 0 -v -run '$(or $(RUN),TestLinearizable|TestTailBesideStat)' ./test/system
 
 # Kills the leader beside SESSIONS sessions of the real client, each of which has listed FILES files, and has 100 open and

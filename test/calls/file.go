@@ -43,7 +43,11 @@ func (f *File) descriptor(d descriptor) (int, error) {
 	if fd, ok := f.open[d]; ok {
 		return fd, nil
 	}
-	fd, err := Open(f.Path, d.flags)
+	flags := d.flags
+	if f.rows.limits.ReadOnly {
+		flags &^= unix.O_ACCMODE
+	}
+	fd, err := Open(f.Path, flags)
 	if err != nil {
 		return -1, err
 	}
@@ -96,7 +100,11 @@ func (f *File) call(r *Row, fd int, a Args) (Result, error) {
 		return Result{}, nil
 	}
 	f.rows.counts[r].Add(1)
-	return r.call(f, fd, a)
+	got, err := r.call(f, fd, a)
+	if err == unix.EINTR && r.Effect == Truncate && r.via != byName && f.rows.limits.Hidden {
+		return r.call(f, fd, a)
+	}
+	return got, err
 }
 
 // Open is open(2) with O_CLOEXEC. Unlike package os it makes no other call.

@@ -24,7 +24,11 @@ func mapAnew(flags int) mapper {
 func mapOnce(f *File, fd int, begin, end int64, _ int) (pages []byte, unmap func() error, err error) {
 	const size = 256 << 20 // more than any file has
 	if f.mapping == nil {
-		if f.mapping, err = unix.Mmap(fd, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED); err != nil {
+		protection := unix.PROT_READ
+		if !f.rows.limits.ReadOnly {
+			protection |= unix.PROT_WRITE
+		}
+		if f.mapping, err = unix.Mmap(fd, 0, size, protection, unix.MAP_SHARED); err != nil {
 			return nil, nil, err
 		}
 	}

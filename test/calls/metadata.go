@@ -77,13 +77,21 @@ func (a Args) either(on, off int) int {
 	return off
 }
 
-func flock(_ *File, fd int, a Args) (Result, error) {
-	_, err := again(func() (int, error) { return 0, unix.Flock(fd, a.either(unix.LOCK_EX, unix.LOCK_UN)) })
+func flock(f *File, fd int, a Args) (Result, error) {
+	kind := unix.LOCK_EX
+	if f.rows.limits.ReadOnly {
+		kind = unix.LOCK_SH
+	}
+	_, err := again(func() (int, error) { return 0, unix.Flock(fd, a.either(kind, unix.LOCK_UN)) })
 	return Result{}, err
 }
 
-func lockRange(_ *File, fd int, a Args) (Result, error) {
-	lock := unix.Flock_t{Type: int16(a.either(unix.F_WRLCK, unix.F_UNLCK))}
+func lockRange(f *File, fd int, a Args) (Result, error) {
+	kind := unix.F_WRLCK
+	if f.rows.limits.ReadOnly {
+		kind = unix.F_RDLCK
+	}
+	lock := unix.Flock_t{Type: int16(a.either(kind, unix.F_UNLCK))}
 	_, err := again(func() (int, error) { return 0, unix.FcntlFlock(uintptr(fd), unix.F_OFD_SETLKW, &lock) })
 	return Result{}, err
 }

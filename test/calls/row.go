@@ -67,6 +67,8 @@ const (
 	// later direct read fail.
 	BadBuffer
 	mapsShared
+	placedByFlag // a flag of the call, which FUSE does not pass on, says the opposite of O_APPEND
+	makesSibling // it needs a further file on the mount
 
 	// What not every kernel or user has.
 	useAIO

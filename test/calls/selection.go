@@ -18,11 +18,12 @@ import (
 type Selection struct {
 	rows   []*Row
 	counts map[*Row]*atomic.Int64
+	limits Limits
 }
 
 // All selects the rows that this kernel and user can run.
 func All() Selection {
-	s := Selection{table, map[*Row]*atomic.Int64{}}
+	s := Selection{rows: table, counts: map[*Row]*atomic.Int64{}}
 	for _, r := range table {
 		s.counts[r] = new(atomic.Int64)
 	}
@@ -70,13 +71,18 @@ func (s Selection) Without(t Trait) Selection {
 
 // ForDirectIO selects the rows for a mount with direct_io. Linux allows it shared mappings from 6.6 on.
 func (s Selection) ForDirectIO() Selection {
-	var major, minor int
-	release, _ := os.ReadFile("/proc/sys/kernel/osrelease") // else all rows are tried
-	if _, err := fmt.Sscanf(string(release), "%d.%d", &major, &minor); err == nil && (major < 6 || major == 6 && minor < 6) {
+	if beforeLinux66() {
 		return s.Without(mapsShared)
 	}
 	return s
 }
+
+var beforeLinux66 = sync.OnceValue(func() bool {
+	var major, minor int
+	release, _ := os.ReadFile("/proc/sys/kernel/osrelease") // else all rows are tried
+	_, err := fmt.Sscanf(string(release), "%d.%d", &major, &minor)
+	return err == nil && (major < 6 || major == 6 && minor < 6)
+})
 
 // Of selects the rows with one of the effects.
 func (s Selection) Of(effects ...Effect) Selection {

@@ -9,6 +9,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/calls"
 )
 
 func (p *program) name(i int) string { return filepath.Join(p.dir, "names", strconv.Itoa(i)) }
@@ -32,13 +34,31 @@ func (p *program) rename() error {
 
 func (p *program) lookup() error { return p.lookupAt(p.random.IntN(len(directory{}))) }
 
-func (p *program) lookupAt(at int) error {
+// lookupAt finds the file of a name by lstat, or by open.
+func (p *program) lookupAt(at int) (err error) {
 	var st unix.Stat_t
-	if err := unix.Lstat(p.name(at), &st); err != nil && err != unix.ENOENT {
-		return os.NewSyscallError("lstat", err)
+	flags := []int{unix.O_RDONLY, unix.O_WRONLY | unix.O_APPEND}[p.random.IntN(2)]
+	if p.ReadOnly {
+		flags = unix.O_RDONLY
+	}
+	if p.Released || p.random.IntN(2) == 0 {
+		p.row, err = "lstat", unix.Lstat(p.name(at), &st)
+	} else {
+		p.row, err = "open", statOpened(p.name(at), flags, &st)
+	}
+	if err != nil && err != unix.ENOENT {
+		return os.NewSyscallError(p.row, err)
 	}
 	p.note(call{kind: lookup, at: at, mark: p.files[st.Ino]})
 	return nil
+}
+
+func statOpened(path string, flags int, st *unix.Stat_t) error {
+	fd, err := calls.Open(path, flags)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Fstat(fd, st), unix.Close(fd))
 }
 
 // list reads the directory with one call, during which ext4 changes no name.

@@ -37,6 +37,9 @@ type program struct {
 
 func (p *program) run() error {
 	effects, names := p.effects(), []func() error{p.rename, p.rename, p.rename, p.rename, p.lookup, p.lookup, p.list}
+	if p.ReadOnly {
+		names = []func() error{p.lookup, p.lookup, p.list}
+	}
 	for range callsEach {
 		if p.random.IntN(3) == 0 {
 			time.Sleep(time.Duration(p.random.IntN(3000)) * time.Microsecond) // another mount takes a turn

@@ -15,20 +15,35 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/test/calls"
+	"github.com/varvefs/varve/test/names"
 )
 
 // Mount is one of the mounts of a file system.
 type Mount struct {
-	Dir      string
+	Dir     string
+	Setting string // for reports
+	calls.Limits
 	Released bool // it is of 0.4.0 or a later release
 	Exact    bool // it has the option direct_io
 	// Mortal is set for one that only writes beside the records of a Parallel file. It counts the writes that succeed.
 	Mortal *atomic.Int64
 }
 
+// Places has a path on each mount but a Mortal one.
+func Places(mounts []Mount, name string) (list []calls.Mount) {
+	for i, m := range mounts {
+		if m.Mortal == nil {
+			list = append(list, calls.Mount{Path: filepath.Join(m.Dir, name), Name: fmt.Sprintf("mount %d (%s)", i, m.Setting), Limits: m.Limits})
+		}
+	}
+	return list
+}
+
 // Mix says what a history has besides appends, writes, fallocate, reads, questions for the size and calls that fail.
 type Mix struct {
-	Truncations, Names bool
+	Truncations bool
+	// Names: half of the calls are on names, beside programs that list and sync their directory.
+	Names bool
 	// Growing: many calls are fallocate, and each of those and each write is behind all before it.
 	Growing bool
 	// Rights is calls.Permit or calls.Own for changes of that kind, while another user opens the file.
@@ -102,7 +117,7 @@ type scene struct {
 	reached  atomic.Int64 // the last record of a Growing file
 }
 
-// Record makes a directory, and runs two programs in it on each mount.
+// Record makes a directory, and runs two programs in it on each mount. The first mount must be writable.
 func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uint64) (History, error) {
 	s := &scene{Mix: mix, alone: len(mounts) == 1, begun: time.Now(), files: map[uint64]mark{}}
 	start, err := s.prepare(filepath.Join(mounts[0].Dir, name))
@@ -130,11 +145,15 @@ func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uin
 			if m.Released {
 				p.rows = rows.Where(suitsRelease)
 			}
+			p.rows = p.rows.For(m.Limits)
 			p.file = p.rows.File(filepath.Join(p.dir, "file"))
 			programs, err = append(programs, p), p.file.OpenAll()
 		}
 	}
-	if err == nil {
+	if err == nil && mix.Names {
+		stop := names.Beside(Places(mounts, filepath.Join(name, "names")), rand.New(rand.NewPCG(1, seed)))
+		err = errors.Join(runAll(programs), stop())
+	} else if err == nil {
 		err = runAll(programs)
 	}
 	close(stop)

@@ -35,14 +35,9 @@ func TestLinearizableWriters(t *testing.T) {
 func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, long time.Duration) {
 	t.Setenv("VARVE_MASTER_STRIPE_DELAY", "10ms")
 	c := start(t, "--ha", "--servers", servers)
-	mounts := []linear.Mount{{Dir: c.mnt}}
-	for i := range 4 {
-		m := linear.Mount{Dir: filepath.Join(t.TempDir(), fmt.Sprint(i+1))}
-		c.must(c.Mount(nil, m.Dir))
-		t.Cleanup(func() { _ = c.Unmount(m.Dir) }) // after a failure
-		mounts = append(mounts, m)
-	}
-	mounts[4].Mortal = new(atomic.Int64)
+	pool, mortal := c.newMountPool("mount", "", false), linear.Mount{Dir: filepath.Join(t.TempDir(), "mortal"), Mortal: new(atomic.Int64)}
+	c.must(c.Mount(nil, mortal.Dir))
+	t.Cleanup(func() { _ = c.Unmount(mortal.Dir) }) // after a failure
 	c.varve("class", "create", "tested", rule)
 	c.varve("class", "set", "tested", c.mnt)
 	template := filepath.Join(c.mnt, "template")
@@ -60,21 +55,20 @@ func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, lo
 	var histories sync.WaitGroup
 	var over atomic.Bool
 	random := rand.New(rand.NewPCG(seed, 0))
-	histories.Go(func() { check.run(t, mounts, func() bool { return !over.Load() }) })
+	histories.Go(func() { check.run(t, pool, 4, []linear.Mount{mortal}, func() bool { return !over.Load() }) })
 	func() {
 		defer histories.Wait()
 		defer over.Store(true)
 		for begun, n := time.Now(), 0; time.Since(begun) < long && !t.Failed(); n++ {
 			time.Sleep(time.Duration(500+random.IntN(1500)) * time.Millisecond)
-			c.strike(n, mounts[4].Dir, random)
+			c.strike(n, mortal.Dir, random)
 		}
 	}()
-	if mounts[4].Mortal.Load() == 0 {
+	if mortal.Mortal.Load() == 0 {
 		t.Error("the mount that is killed has never written")
 	}
-	for _, m := range mounts[1:] {
-		c.unmount(m.Dir)
-	}
+	pool.close()
+	c.unmount(mortal.Dir)
 	c.down()
 	compared, err := c.CompareCopies()
 	if t.Logf("%d chunks have several copies", compared); err != nil || compared == 0 {

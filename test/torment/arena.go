@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/calls"
+	"github.com/varvefs/varve/test/names"
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/test/torment/model"
 )
@@ -33,11 +34,14 @@ type arena struct {
 	powerCuts    int   // after which a mishap has come
 	syncedWrites int64 // that were checked after those
 
-	mounts []*mount
-	only   []model.Op
-	rows   calls.Selection
-	long   bool      // files are long enough to be erasure-coded
-	log    io.Writer // of reports
+	mounts   []*mount
+	readers  int // the last of them, which are read-only
+	settings *dealer
+	paths    names.Workload
+	only     []model.Op
+	rows     calls.Selection
+	long     bool      // files are long enough to be erasure-coded
+	log      io.Writer // of reports
 
 	disabler disabler
 	daemons  map[string]int // how many its own cluster has of each role
@@ -84,6 +88,9 @@ func (a *arena) run(ctx context.Context, seed uint64, atOnce int) {
 	}
 	wg.Wait()
 }
+
+// writers counts the mounts that are not read-only.
+func (a *arena) writers() int { return len(a.mounts) - a.readers }
 
 func (a *arena) differences() int {
 	a.mu.Lock()
@@ -256,11 +263,16 @@ func (a *arena) remount(on int) error {
 	a.gate.Lock()
 	defer a.gate.Unlock()
 	a.each(func(f *file) error { return f.on[on].close() })
-	if err := a.mounts[on].again(); err != nil {
+	m := a.mounts[on]
+	if on < a.writers() { // not after a kill: the next process must find the intent log
+		m.setting.Store(a.settings.next())
+	}
+	if err := m.again(); err != nil {
 		return err
 	}
 	a.each(func(f *file) error {
-		f.note(fmt.Sprintf("mount %d was unmounted and mounted again", on+1))
+		f.note(fmt.Sprintf("mount %d was unmounted and mounted again, as %v", on+1, m.setting.Load()))
+		f.on[on] = f.newHandles(on)
 		if err := f.settle(on); err != nil {
 			return err
 		}

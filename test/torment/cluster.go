@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -27,7 +26,7 @@ import (
 // moment is how long a mount's process gets to end by itself.
 const moment = 10 * time.Second
 
-// ownCluster starts a 'varve up', which starts daemons again that were killed, and three mounts. For a class it has room
+// ownCluster starts a 'varve up', which starts daemons again that were killed, and the mounts. For a class it has room
 // for ec(4,2) while a chunkserver is away, and codes what has rested for a moment.
 func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 	class, limit, ha := o.class, "8GiB", strings.Contains(o.faults, "leader")
@@ -49,20 +48,13 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 		}
 	}
 	common := c.Env
-	c.Env = append(slices.Clone(common), a.disabler.env("up", 0)) // its masters inherit that
+	c.Env = append(slices.Clone(common), a.disabler.env("up", 0, "starts")) // its masters inherit that
 	if err := c.Up("--limit", limit, "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
 		return err
 	}
 	c.Env = common
-	for _, name := range []string{"mount1", "mount2", "mount3"} {
-		m := a.newMount(c, name)
-		if o.mountOptions != "" {
-			m.args = []string{"-o", o.mountOptions}
-		}
-		if err := errors.Join(os.Mkdir(m.dir, 0o755), m.start()); err != nil {
-			return err
-		}
-		a.mounts = append(a.mounts, m)
+	if err := a.startMounts(c, o); err != nil {
+		return err
 	}
 	if o.full != 0 {
 		return a.fillDisks(c, o.full)
@@ -107,15 +99,17 @@ func (a *arena) countShared(c *testbed.Cluster) {
 // takeDown ends the cluster, by force what does not end, and removes its directory. After a failure the logs stay.
 func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 	mounts := a.mounts
-	if a.beside != nil && a.beside.Process != nil {
+	if a.beside != nil {
 		mounts = append(slices.Clone(mounts), a.beside)
 	}
 	for _, m := range mounts {
-		_ = unix.Unmount(m.dir, 0)
-		if stuck := m.end(); stuck != nil {
-			m.free()
-			err = errors.Join(err, stuck)
+		if _ = unix.Unmount(m.dir, 0); m.Process != nil {
+			if stuck := m.end(); stuck != nil {
+				m.free()
+				err = errors.Join(err, stuck)
+			}
 		}
+		err = errors.Join(err, m.Close())
 	}
 	dir := filepath.Dir(c.Dir)
 	err = errors.Join(err, c.Down(), a.eachSSD((*ssdMount).unmount))
@@ -139,7 +133,9 @@ type mount struct {
 	dir  string
 	args []string         // further ones of 'varve mount'
 	c    *testbed.Cluster // nil: somebody else's
-	*process.Process
+	*testbed.Mount
+	setting atomic.Pointer[testbed.Setting] // of its next start; it changes while the gate is locked
+	dealer  *dealer
 	dying   atomic.Bool // its process is being killed
 	crashes atomic.Int32
 
@@ -148,24 +144,21 @@ type mount struct {
 }
 
 // newMount describes a mount of the cluster, which is not started yet.
-func (a *arena) newMount(c *testbed.Cluster, name string) *mount {
-	return &mount{dir: filepath.Join(filepath.Dir(c.Dir), name), c: c, disabler: a.disabler}
+func (a *arena) newMount(c *testbed.Cluster, name string, s *testbed.Setting) (*mount, error) {
+	made, err := c.NewMount(name)
+	if err != nil {
+		return nil, err
+	}
+	m := &mount{dir: made.Dir, c: c, Mount: made, dealer: a.settings, disabler: a.disabler}
+	m.setting.Store(s)
+	return m, nil
 }
 
 func (m *mount) start() error {
-	args := append([]string{"mount", "--foreground", "--config", m.c.Config(), m.dir}, m.args...)
-	name, cmd := filepath.Base(m.dir), exec.Command(m.c.Program, args...)
-	cmd.Env = append(os.Environ(), m.disabler.env(name, m.starts))
+	s := m.setting.Load()
+	env := m.disabler.env(filepath.Base(filepath.Dir(m.dir)), m.starts, "starts as "+s.Name)
 	m.starts++
-	p, err := m.c.Background(nil, name, cmd)
-	if err != nil {
-		return err
-	}
-	m.Process = p
-	return m.Await("mount "+m.dir, func() bool {
-		var inside, outside unix.Stat_t
-		return unix.Stat(m.dir, &inside) == nil && unix.Stat(m.c.Dir, &outside) == nil && inside.Dev != outside.Dev
-	})
+	return m.Start(s, []string{env}, m.args...)
 }
 
 func (m *mount) end() error {
@@ -197,7 +190,10 @@ func (m *mount) reload() error {
 		_, refusal = (*lan.Host)(nil).RunFor(process.Patience, m.c.Program, "mount", "--reload", m.dir)
 		return refusal == nil
 	})
-	return errors.Join(err, refusal)
+	if err != nil {
+		return errors.Join(err, refusal)
+	}
+	return m.CheckMode()
 }
 
 // again unmounts and mounts. Where somebody has made a mount namespace since it was mounted, that has

@@ -46,23 +46,30 @@ type done struct {
 
 func (a *arena) newFile(seed uint64) (*file, error) {
 	f := &file{a: a, seed: seed, name: fmt.Sprintf("torment-%d", seed), born: time.Now(),
-		plan: model.NewPlanner(seed, len(a.mounts), a.only), history: model.NewHistory(len(a.mounts))}
+		plan: model.NewPlanner(seed, a.writers(), a.only), history: model.NewHistory(len(a.mounts))}
+	f.plan.AddReaders(a.readers)
 	f.random = rand.New(rand.NewPCG(seed, 0))
 	f.rows = a.rows.Without(calls.Quota).Sample(f.random)
 	if a.long {
 		f.plan.Lengthen()
 	}
-	for _, m := range a.mounts {
-		f.on = append(f.on, &handles{File: f.rows.File(filepath.Join(m.dir, f.name))})
-	}
 	a.names.RLock()
 	defer a.names.RUnlock()
 	a.gate.RLock()
 	defer a.gate.RUnlock()
+	for on := range a.mounts {
+		f.on = append(f.on, f.newHandles(on))
+	}
 	a.mu.Lock()
 	a.files[f] = true
 	a.mu.Unlock()
 	return f, errors.Join(createSynced(f.on[0].Path, nil), syncDir(a.mounts[0].dir))
+}
+
+// newHandles are good until the mount changes its setting.
+func (f *file) newHandles(on int) *handles {
+	m := f.a.mounts[on]
+	return &handles{File: f.rows.For(m.limits()).File(filepath.Join(m.dir, f.name))}
 }
 
 // next makes one step.
@@ -81,6 +88,8 @@ func (f *file) next() error {
 	if f.failure != nil {
 		return f.failure
 	}
+	s = f.withRow(s)
+	f.a.mounts[s.On].count("steps")
 	return f.timed(func() error {
 		err, d := f.do(s), new(difference)
 		differs := errors.As(err, &d)
@@ -118,11 +127,16 @@ func (f *file) choose() model.Step {
 	if s.Op == model.Pause {
 		f.note(s.String())
 	}
+	return s
+}
+
+// withRow draws a row that the mount can have in its present setting.
+func (f *file) withRow(s model.Step) model.Step {
 	rows := f.rows
 	if s.Via == model.Direct {
 		rows = f.a.rows.Where(func(r *calls.Row) bool { return r.Has(calls.Direct) })
 	}
-	s.Row = rows.Draw(f.random, calls.Effect(s.Op))
+	s.Row = rows.For(f.a.mounts[s.On].limits()).Draw(f.random, calls.Effect(s.Op))
 	if s.Row == nil && (s.Op == model.Store || s.Op == model.Load || s.Op == model.Fail) { // no later step depends on it
 		return model.Step{Op: model.Stat, On: s.On}
 	}

@@ -56,8 +56,11 @@ func ballastFile(name uint64) []byte {
 
 // fillDisks writes ballast with two copies until the disks are full to a percentage.
 func (a *arena) fillDisks(c *testbed.Cluster, percent int) error {
-	a.beside = a.newMount(c, "ballast")
-	if err := errors.Join(os.Mkdir(a.beside.dir, 0o755), a.beside.start()); err != nil {
+	var failure error
+	if a.beside, failure = a.newMount(c, "ballast", testbed.Root); failure != nil {
+		return failure
+	}
+	if err := a.beside.start(); err != nil {
 		return err
 	}
 	if _, err := c.Tool(nil, "trashtime", "set", "0", a.beside.dir); err != nil {

@@ -85,14 +85,17 @@ func (a *arena) replaceAll(top, dir string, files []replaced) error {
 
 // onHost uses a mount with a state of its own, ends it, and removes that state.
 func (a *arena) onHost(c *testbed.Cluster, name string, use func(m *mount) error) error {
-	m := a.newMount(c, name)
-	state := m.dir + ".state"
-	m.args = []string{"--state", state, "-o", "mfssubfolder=/" + hostsDir}
-	if err := errors.Join(os.Mkdir(m.dir, 0o755), m.start()); err != nil {
+	m, err := a.newMount(c, name, testbed.Root)
+	if err != nil {
 		return err
 	}
+	state := m.dir + ".state" // it goes with Close
+	m.args = []string{"--state", state, "-o", "mfssubfolder=/" + hostsDir}
+	if err := m.start(); err != nil {
+		return errors.Join(err, m.Close())
+	}
 	defer time.AfterFunc(longest, m.free).Stop()
-	err := errors.Join(use(m), m.end())
+	err = errors.Join(use(m), m.end())
 	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH) // if it was killed
-	return errors.Join(err, os.RemoveAll(state))
+	return errors.Join(err, m.Close())
 }

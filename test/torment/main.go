@@ -1,9 +1,10 @@
 // Torment looks for wrong bytes: it does to files whatever programs do to them, in a random order,
 // and compares all that it reads with a model. On a cluster of its own it also kills chunkservers
 // and the processes of mounts, and mounts anew. Its calls are rows of test/calls. Some files get one call at a time, on
-// any mount; others get calls on all mounts at once (package shared).
+// any mount; others get calls on all mounts at once (package shared), and so do names (package names). Its own mounts run
+// in the settings of test/testbed.
 //
-//	go run ./test/torment [-for 2h] [-varve bin/varve]    # on a cluster of its own with three mounts
+//	go run ./test/torment [-for 2h] [-varve bin/varve]    # on a cluster of its own with four mounts
 //	go run ./test/torment [-for 2h] DIR...                # in a directory, or several mounts of one file system
 //	go run ./test/torment -class 'ec(4,2)'                # on seven chunkservers that code and fold at once
 //	go run ./test/torment -site -for 2h                   # as one of the jobs of a site with eight mounts; see site.go
@@ -38,7 +39,6 @@ import (
 	"github.com/varvefs/varve/test/calls"
 	"github.com/varvefs/varve/test/testbed"
 	"github.com/varvefs/varve/test/torment/model"
-	"github.com/varvefs/varve/test/torment/shared"
 )
 
 // options are the flags.
@@ -55,7 +55,7 @@ type options struct {
 	log     string
 	dirs    []string // of somebody else's mounts
 
-	rows, skip, shared, mountOptions, disable, mishaps string
+	rows, skip, shared, mountOptions, disable, mishaps, settings string
 
 	ssd, devices, site bool
 	every, slowest     time.Duration
@@ -70,7 +70,8 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "use only these steps and reads, such as write,truncate,fsync")
 	flag.StringVar(&o.rows, "rows", "", "draw only the rows of test/calls whose names match this regular expression")
 	flag.StringVar(&o.skip, "skip", "", "and none that match this one")
-	flag.StringVar(&o.shared, "shared", shared.Workloads, "workloads of the files that all mounts use at once; empty: none")
+	flag.StringVar(&o.shared, "shared", allWorkloads, "workloads of the files that all mounts use at once; empty: none")
+	flag.StringVar(&o.settings, "settings", "", "how its own mounts run: some of root,read-only,own-pids,docker-caps,user; empty: all")
 	flag.StringVar(&o.mountOptions, "o", "", "options of the mounts, such as direct_io")
 	flag.StringVar(&o.faults, "faults", allFaults, "what is killed or done every few seconds; leader, in place of master, has several run")
 	flag.StringVar(&o.disable, "disable", "", "optimisations that its own cluster runs without: none, all, or some of "+
@@ -154,6 +155,10 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		err = a.ballast.checkAll()
 	}
 	fmt.Fprintln(out, a.rows.Counts())
+	fmt.Fprintln(out, a.paths.Counts())
+	if a.settings != nil {
+		fmt.Fprintln(out, a.settings.tally.String())
+	}
 	fmt.Fprintln(out, a.summary())
 	if a.powerCuts > 0 {
 		fmt.Fprintf(out, "%d mishaps have come between two power cuts; %d synced writes were checked\n", a.powerCuts, a.syncedWrites)
@@ -230,7 +235,8 @@ func (a *arena) torment(ctx context.Context, c *testbed.Cluster, o options) erro
 // makeDir makes a new directory, a temporary one for "", and returns its absolute path.
 func makeDir(dir string) (string, error) {
 	if dir == "" {
-		return os.MkdirTemp("/var/tmp", "varve-torment-")
+		dir, err := os.MkdirTemp("/var/tmp", "varve-torment-")
+		return dir, errors.Join(err, os.Chmod(dir, 0o755)) // for a user's mount
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return "", err

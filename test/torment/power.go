@@ -143,7 +143,7 @@ func (a *arena) cutPower(c *testbed.Cluster, rnd *rand.Rand) error {
 	if err != nil {
 		return err
 	}
-	on := rnd.IntN(len(a.mounts))
+	on := rnd.IntN(a.writers())
 	load := startSyncers(a.mounts[on].dir, rnd.Uint64())
 	defer load.stopped.Store(true)
 	cut := func(start func() error, disks int) error {
@@ -196,7 +196,7 @@ func (a *arena) prepare(c *testbed.Cluster, m mishap) (start func() error, err e
 	if err != nil {
 		return nil, err
 	}
-	own := &testbed.Cluster{Program: c.Program, Dir: c.Dir, Env: slices.Concat(c.Env, m.env, []string{a.disabler.env("masters", a.powerCuts)})}
+	own := &testbed.Cluster{Program: c.Program, Dir: c.Dir, Env: slices.Concat(c.Env, m.env, []string{a.disabler.env("masters", a.powerCuts, "starts")})}
 	plain, err := own.Prepare(servers, m.flags)
 	if m.start == nil {
 		return plain, err

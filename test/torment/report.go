@@ -89,6 +89,7 @@ func (f *file) steps(err error) string {
 		}
 		fmt.Fprintf(&b, "  %4d %9.4f %s\n", i+1, d.at.Seconds(), d.what)
 	}
+	fmt.Fprintf(&b, "  the mounts are %v\n", f.a.places(""))
 	f.a.mu.Lock()
 	defer f.a.mu.Unlock()
 	for _, k := range f.a.kills[max(0, len(f.a.kills)-3):] {

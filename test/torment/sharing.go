@@ -16,6 +16,11 @@ import (
 // limitedDir has the quota that some rows exceed, on a cluster of the arena's own.
 const limitedDir = "limited"
 
+// namesWorkload is that of package names. It shares a directory instead of a file.
+const namesWorkload = "names"
+
+const allWorkloads = shared.Workloads + "," + namesWorkload
+
 // makeDirs makes limitedDir and hostsDir.
 func (a *arena) makeDirs(c *testbed.Cluster) error {
 	dir := filepath.Join(a.mounts[0].dir, limitedDir)
@@ -41,12 +46,16 @@ func (a *arena) shareFile(workload string, seed uint64) {
 	if a.mounts[0].c != nil && seed%5 < 2 {
 		dir, rows = limitedDir, a.rows
 	}
-	var paths []string
-	for _, m := range a.mounts {
-		paths = append(paths, filepath.Join(m.dir, dir, fmt.Sprint(workload, "-", seed)))
-	}
+	places := a.places(filepath.Join(dir, fmt.Sprint(workload, "-", seed)))
 	defer a.deadline(fmt.Sprintf("%s, seed %d", workload, seed)).Stop()
-	n, err := shared.Run(workload, paths, rows, seed)
+	run := func() (int, error) { return shared.Run(workload, places, rows, seed) }
+	if workload == namesWorkload {
+		run = func() (int, error) { return a.paths.Round(places, seed) }
+	}
+	n, err := run()
+	for _, m := range a.mounts {
+		m.count(workload)
+	}
 	if err != nil && !a.hung.Load() {
 		a.tell(err.Error())
 	}

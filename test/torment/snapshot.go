@@ -23,7 +23,8 @@ func (a *arena) snapshot(c *testbed.Cluster, on int) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if out, err := c.Tool(nil, "snap", "create", dir, name); err != nil {
+	writable := a.mounts[on%a.writers()].dir
+	if out, err := c.Tool(nil, "snap", "create", writable, name); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	a.each(func(f *file) error {
@@ -31,7 +32,7 @@ func (a *arena) snapshot(c *testbed.Cluster, on int) error {
 		return f.frozen(on, filepath.Join(dir, ".snapshot", name, f.name))
 	})
 	for _, k := range old {
-		if out, err := c.Tool(nil, "snap", "remove", dir, k.Name()); err != nil {
+		if out, err := c.Tool(nil, "snap", "remove", writable, k.Name()); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
 	}

@@ -19,6 +19,7 @@ type Planner struct {
 	rnd     *rand.Rand
 	bytes   *rand.ChaCha8
 	mounts  int
+	readers int   // further mounts, which are read-only
 	alone   int   // the only mount that uses the file until its end, or -1
 	base    int64 // where the window begins
 	size    int64 // of the file, before the step that is thought out
@@ -98,6 +99,9 @@ func NewPlanner(seed uint64, mounts int, only []Op) *Planner {
 	return p
 }
 
+// AddReaders adds read-only mounts behind the others. It comes before the first step.
+func (p *Planner) AddReaders(n int) { p.readers = n }
+
 // Lengthen makes the file long enough to be erasure-coded, and has it written from its beginning now and then. It comes
 // before the first step.
 func (p *Planner) Lengthen() {
@@ -120,7 +124,7 @@ func (p *Planner) stream() {
 
 // rest leaves the file alone for about as long as it takes to end its leases and to fold it.
 func (p *Planner) rest() {
-	for on := range p.mounts {
+	for on := range p.mounts + p.readers {
 		p.do(Step{Op: Close, On: on})
 	}
 	p.do(Step{Op: Pause, Pause: time.Duration(200+p.rnd.IntN(500)) * time.Millisecond})
@@ -206,6 +210,14 @@ func (p *Planner) turn() int {
 		return p.alone
 	}
 	return p.rnd.IntN(p.mounts)
+}
+
+// reader is turn for a step that only looks.
+func (p *Planner) reader() int {
+	if p.alone >= 0 {
+		return p.alone
+	}
+	return p.rnd.IntN(p.mounts + p.readers)
 }
 
 func (p *Planner) upTo(n int64) int64 { return 1 + p.rnd.Int64N(max(1, n)) }
@@ -329,7 +341,7 @@ func (p *Planner) rewind() {
 	}
 	p.do(Step{Op: Pause, Pause: []time.Duration{0, 10, 50}[p.rnd.IntN(3)] * time.Millisecond}) // some of it is on its way
 	p.do(Step{Op: Read, On: on, Off: max(p.base, size-most), N: most})
-	p.do(Step{Op: Read, On: p.turn(), Off: max(p.base, size-most), N: most})
+	p.do(Step{Op: Read, On: p.reader(), Off: max(p.base, size-most), N: most})
 }
 
 func (p *Planner) empty() { p.do(Step{Op: Empty, On: p.turn()}) }
@@ -404,7 +416,7 @@ func (p *Planner) pause() {
 	p.do(Step{Op: Pause, Pause: ms * time.Millisecond})
 }
 
-func (p *Planner) close() { p.do(Step{Op: Close, On: p.turn()}) }
+func (p *Planner) close() { p.do(Step{Op: Close, On: p.reader()}) }
 
 func (p *Planner) replace() {
 	op := []Op{Replace, Recreate}[p.rnd.IntN(2)]
@@ -419,11 +431,11 @@ func (p *Planner) read() {
 	if p.rnd.IntN(2) == 0 { // what was written last
 		off = p.last.Off
 	}
-	p.do(Step{Op: Read, On: p.turn(), Off: off, N: p.upTo(most)})
+	p.do(Step{Op: Read, On: p.reader(), Off: off, N: p.upTo(most)})
 }
 
 func (p *Planner) readAll() {
-	on := p.turn()
+	on := p.reader()
 	for _, s := range p.Whole(p.size) {
 		s.On = on
 		p.do(s)
@@ -433,20 +445,24 @@ func (p *Planner) readAll() {
 func (p *Planner) load() {
 	if p.size > 0 {
 		off := p.inside()
-		p.do(Step{Op: Load, On: p.turn(), Off: off, N: min(p.size-off, window)})
+		p.do(Step{Op: Load, On: p.reader(), Off: off, N: min(p.size-off, window)})
 	}
 }
 
 func (p *Planner) readDirect() {
-	on := p.turn()
+	on := p.reader()
 	for _, s := range p.Whole(p.size) {
 		s.On, s.Via, s.Off = on, Direct, s.Off/pageSize*pageSize
 		p.do(s)
 	}
 }
 
-func (p *Planner) holes() { p.do(Step{Op: Holes, On: p.turn()}) }
+func (p *Planner) holes() { p.do(Step{Op: Holes, On: p.reader()}) }
 
 func (p *Planner) stat() {
-	p.do(Step{Op: []Op{Stat, End, End, Chmod, List, List}[p.rnd.IntN(6)], On: p.turn()})
+	if op := []Op{Stat, End, End, Chmod, List, List}[p.rnd.IntN(6)]; op == Chmod {
+		p.do(Step{Op: op, On: p.turn()})
+	} else {
+		p.do(Step{Op: op, On: p.reader()})
+	}
 }

@@ -15,7 +15,7 @@ import (
 type locked struct {
 	lock *calls.Row
 
-	mu    sync.Mutex // nobody waits for it if the file's lock works
+	mu    sync.RWMutex // nobody waits for it if the file's lock works
 	image model.Image
 }
 
@@ -28,11 +28,15 @@ func (l *locked) step(p *program) error {
 		return err
 	}
 	err := errors.New("another program has the lock")
-	if l.mu.TryLock() {
+	try, unlock := l.mu.TryLock, l.mu.Unlock
+	if p.readOnly() {
+		try, unlock = l.mu.TryRLock, l.mu.RUnlock
+	}
+	if try() {
 		for err = l.call(p); err == nil && p.random.IntN(2) == 0; {
 			err = l.call(p)
 		}
-		l.mu.Unlock()
+		unlock()
 	}
 	_, unlockErr := p.handles.Do(l.lock, calls.Args{})
 	return errors.Join(err, unlockErr)
@@ -56,7 +60,9 @@ func (l *locked) call(p *program) error {
 	if err != nil {
 		return err
 	}
-	l.image = model.Step{Op: model.Op(r.Effect), Off: a.Off, N: n, From: a.From, Data: a.Data}.Apply(l.image)
+	if s := (model.Step{Op: model.Op(r.Effect), Off: a.Off, N: n, From: a.From, Data: a.Data}); s.Changes() {
+		l.image = s.Apply(l.image)
+	}
 	if r.Effect == calls.Append && got.Size != 0 && got.Size != size+n {
 		return fmt.Errorf("the position is %#x instead of %#x", got.Size, size+n)
 	}

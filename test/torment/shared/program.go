@@ -14,10 +14,18 @@ import (
 type program struct {
 	*file
 	mount   int
+	rows    calls.Selection // those of the file that its mount can have
 	handles *calls.File
 	random  *rand.Rand
 	last    string // its latest line of the trace
 }
+
+func (f *file) newProgram(on int, random *rand.Rand) *program {
+	rows := f.rows.For(f.mounts[on].Limits)
+	return &program{file: f, mount: on, rows: rows, handles: rows.File(f.mounts[on].Path), random: random}
+}
+
+func (p *program) readOnly() bool { return p.mounts[p.mount].ReadOnly }
 
 // draw gives fstat if no row with the effects is selected.
 func (p *program) draw(effects ...calls.Effect) *calls.Row {

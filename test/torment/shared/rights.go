@@ -18,7 +18,7 @@ type rights struct {
 
 func newRights(*file, *rand.Rand) workload { return &rights{granted: map[calls.Effect]bool{}} }
 
-// step has the program write without a pause, during two changes.
+// step has the program write without a pause, during two changes. On a read-only mount it calls fstat.
 func (r *rights) step(p *program) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,7 +49,7 @@ func (r *rights) step(p *program) error {
 // change makes one on any mount, and then tries each.
 func (r *rights) change(f *file, random *rand.Rand) error {
 	once := func(on int, row *calls.Row, a calls.Args) (calls.Result, error) {
-		p := &program{file: f, mount: on, handles: f.rows.File(f.paths[on])}
+		p := f.newProgram(on, random)
 		got, err := p.do(row, a)
 		return got, errors.Join(err, p.handles.Close())
 	}
@@ -61,10 +61,10 @@ func (r *rights) change(f *file, random *rand.Rand) error {
 		row = f.rows.Draw(random, calls.Own)
 	}
 	r.granted[row.Effect] = !r.granted[row.Effect]
-	if _, err := once(random.IntN(len(f.paths)), row, calls.Args{On: r.granted[row.Effect]}); err != nil {
+	if _, err := once(calls.Writer(f.mounts, random), row, calls.Args{On: r.granted[row.Effect]}); err != nil {
 		return err
 	}
-	for _, on := range random.Perm(len(f.paths)) {
+	for _, on := range random.Perm(len(f.mounts)) {
 		got, err := once(on, calls.Common(calls.Access), calls.Args{})
 		if err != nil {
 			return err

@@ -35,7 +35,7 @@ var workloads = map[string]func(*file, *rand.Rand) workload{
 
 // file is what the programs have in common.
 type file struct {
-	paths    []string // by mount
+	mounts   []calls.Mount
 	rows     calls.Selection
 	base     int64 // no call touches a byte before it
 	programs []*program
@@ -47,12 +47,13 @@ type file struct {
 }
 
 // Run makes a file that has one of the paths on each mount, tests it, and removes it. It returns the number of calls.
-func Run(name string, paths []string, rows calls.Selection, seed uint64) (int, error) {
+// The first mount must be writable.
+func Run(name string, mounts []calls.Mount, rows calls.Selection, seed uint64) (int, error) {
 	if workloads[name] == nil {
 		return 0, fmt.Errorf("%q is none of %s", name, Workloads)
 	}
 	random := rand.New(rand.NewPCG(seed, uint64(strings.Index(Workloads, name))))
-	f := &file{paths: paths, rows: rows.Sample(random), born: time.Now()}
+	f := &file{mounts: mounts, rows: rows.Sample(random), born: time.Now()}
 	w := workloads[name](f, random)
 	err := f.open(random)
 	if err == nil {
@@ -62,21 +63,20 @@ func Run(name string, paths []string, rows calls.Selection, seed uint64) (int, e
 	for _, p := range f.programs {
 		err = errors.Join(err, p.handles.Close())
 	}
-	if err = errors.Join(err, os.Remove(paths[0])); err != nil {
-		err = fmt.Errorf("%s, seed %d: %w\nthe calls:\n%s", name, seed, err, strings.Join(f.trace, ""))
+	if err = errors.Join(err, os.Remove(mounts[0].Path)); err != nil {
+		err = fmt.Errorf("%s, seed %d: %w\nthe calls on %v:\n%s", name, seed, err, mounts, strings.Join(f.trace, ""))
 	}
 	return len(f.trace), err
 }
 
 // open gives each mount one or two programs, or now and then all to one mount.
 func (f *file) open(random *rand.Rand) error {
-	if err := os.WriteFile(f.paths[0], nil, 0o600); err != nil {
+	if err := os.WriteFile(f.mounts[0].Path, nil, 0o600); err != nil {
 		return err
 	}
-	first, stride := random.IntN(len(f.paths)), min(random.IntN(6), 1)
-	for i := range max(3, len(f.paths)) * (1 + random.IntN(2)) {
-		on := (first + i*stride) % len(f.paths)
-		p := &program{file: f, mount: on, handles: f.rows.File(f.paths[on]), random: rand.New(rand.NewPCG(random.Uint64(), 0))}
+	first, stride := calls.Writer(f.mounts, random), min(random.IntN(6), 1)
+	for i := range max(3, len(f.mounts)) * (1 + random.IntN(2)) {
+		p := f.newProgram((first+i*stride)%len(f.mounts), rand.New(rand.NewPCG(random.Uint64(), 0)))
 		f.programs = append(f.programs, p)
 		if err := p.handles.OpenAll(); err != nil {
 			return err
