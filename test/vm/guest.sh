@@ -15,6 +15,8 @@ case $KERNEL in
   6.1) suite=bookworm KERNEL= ;;
   6.12) suite=trixie KERNEL= ;;
   *.deb) KERNEL=$(readlink -e "$KERNEL") || { echo "KERNEL: no such file" >&2; exit 1; } ;;
+  '' | linux-image-*) ;; # apt would take any other word as a pattern, and fetch all that matches
+  *) echo "KERNEL must be 5.10, 6.1, 6.12, a package linux-image-* or a .deb file" >&2; exit 1 ;;
 esac
 cd "$1"
 

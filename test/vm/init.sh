@@ -32,7 +32,7 @@ case $preemption in '' | *'(full)'*) ;; *) echo 'preempt=full is not in force'; 
 . /settings
 only=$RUN
 failed=
-usual='IO|TwoMounts|Names|CallsMeetRemovals|UnusualCalls|Rights|FileHandles|GenerationOfRoot|SnapDir|LostLocks|LocalLocks'
+usual='IO|TwoMounts|Names|CallsMeetRemovals|RenameBeside.*|UnusualCalls|Rights|FileHandles|GenerationOfRoot|SnapDir|L(ost|ocal)Locks'
 /bin/posix.test -test.v -test.short -test.run "${only:-^Test($usual)$}" || failed=1
 [ "$ARCH" = amd64 ] || only=${only:-Torment}
 VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$RESTARTS /bin/restarts.test -test.v -test.run "$only" || failed=1
