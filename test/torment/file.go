@@ -137,7 +137,7 @@ func (f *file) withRow(s model.Step) model.Step {
 		rows = f.a.rows.Where(func(r *calls.Row) bool { return r.Has(calls.Direct) })
 	}
 	s.Row = rows.For(f.a.mounts[s.On].limits()).Draw(f.random, calls.Effect(s.Op))
-	if s.Row == nil && (s.Op == model.Store || s.Op == model.Load || s.Op == model.Fail) { // no later step depends on it
+	if s.Row == nil && (s.Op == model.Store || s.Op == model.Load || s.Op == model.Fail || s.Op == model.ZeroRange) { // no later step depends on it
 		return model.Step{Op: model.Stat, On: s.On}
 	}
 	return s
