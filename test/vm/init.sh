@@ -40,10 +40,11 @@ VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$RESTARTS /bin/restarts.test -test.v -te
 if /bin/posix.test -test.v -test.run TestIO/ZeroRange | grep -q -- '--- SKIP'; then SKIP=${SKIP:+$SKIP|}ZERO_RANGE; fi
 if echo Torment | grep -Eq "$only"; then
   VARVE_CHUNKD_SEGMENT_SIZE=4MiB torment -varve /bin/varve -state /tmp/torment -for "${TORMENT:-$RESTARTS}" -files 2 \
-    -faults "${FAULTS:-reload,worker,host}" -rows "$ROWS" -skip "$SKIP" $ARGS || { failed=1; tail -n 20 /tmp/torment/*.log; }
+    -faults "${FAULTS:-reload,worker,host}" -rows "$ROWS" -skip "$SKIP" -settings "$SETTINGS" $ARGS ||
+    { failed=1; tail -n 20 /tmp/torment/*.log; }
 fi
 case ${only:-TestLinearizable} in TestLinearizable*)
-  VARVE_PROGRAM=/bin/varve VARVE_LINEAR=$LINEAR VARVE_ROWS=$ROWS VARVE_SKIP_ROWS=$SKIP \
+  VARVE_PROGRAM=/bin/varve VARVE_LINEAR=$LINEAR VARVE_ROWS=$ROWS VARVE_SKIP_ROWS=$SKIP VARVE_SETTINGS=$SETTINGS \
     /bin/system.test -test.v -test.run "${only:-TestLinearizable}" -test.skip Writers || failed=1
 esac
 /bin/vm.test -test.v -test.run "$only" || failed=1

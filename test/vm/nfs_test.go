@@ -247,7 +247,7 @@ func TestGanesha(t *testing.T) {
 	write(t, "/etc/ganesha.conf", recipe(t, "EXPORT", exported.Dir))
 	must(t, os.MkdirAll("/var/lib/nfs/ganesha", 0o755))
 	daemon(t, "ganesha.nfsd", "-F", "-f", "/etc/ganesha.conf", "-L", "STDERR", "-p", "/run/ganesha.pid")
-	nfs := mountNFS(t, "/varve", "4.2")
+	nfs := mountNFS(t, "/varve", "4") // the latest that the server offers
 	checkData(t, nfs, other)
 	checkLocks(t, nfs, other)
 	checkSnaps(t, nfs, other)

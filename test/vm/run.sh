@@ -9,7 +9,8 @@
 # ARCH=arm64: 6.12 with pages of 16 KiB. That machine has no NFS and no SQLite, and runs only test/posix and torment.
 # RESTARTS: how long mounts are reloaded and killed, by the machine's clock, which is several times slower; by default 1m.
 # TORMENT, LINEAR: the same for torment, by default RESTARTS, and for each subtest of TestLinearizable, by default brief.
-# ROWS, SKIP: select rows of test/calls for those two. FAULTS, ARGS: the faults and further arguments of torment.
+# ROWS, SKIP, SETTINGS: select rows of test/calls, and the settings of mounts, for those two.
+# FAULTS, ARGS: the faults and further arguments of torment.
 # CPUS: gives the machine so many processors, and the host's clock. Tests with time limits then need an idle host.
 # The machine takes up to 8 GiB. LIMIT: when it is switched off, by the host's clock; by default 1h.
 set -euo pipefail
@@ -38,7 +39,7 @@ cp "$here/init.sh" root/init
 cp "$here/../../docs/operating/nfs.md" root/docs/operating/
 cp /etc/{netconfig,services,protocols,rpc} root/etc/
 RESTARTS=${RESTARTS:-1m}
-for name in ARCH RUN RESTARTS TORMENT LINEAR ROWS SKIP FAULTS ARGS; do printf '%s=%q\n' $name "${!name:-}"; done >root/settings
+for name in ARCH RUN RESTARTS TORMENT LINEAR ROWS SKIP SETTINGS FAULTS ARGS; do printf '%s=%q\n' $name "${!name:-}"; done >root/settings
 add_modules 'fs/(fuse|overlayfs|nfs|nfsd|nfs_common|lockd|fscache|netfs)/|net/(sunrpc|dns_resolver)/'
 
 # With -icount the machine's clock counts its instructions, so that no test depends on the speed of the host.
