@@ -87,7 +87,7 @@ part-torment-ec:
 part-torment-filled:
 	$(MAKE) torment FILLED=85
 part-isize:
-	$(GOTEST) -count=1 -timeout 0 ./fuse/internal/isize -triples
+	$(GOTEST) -count=1 -timeout 0 ./fuse/internal/isize -orders 100
 part-%:
 	$(MAKE) $*
 

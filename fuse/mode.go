@@ -3,6 +3,7 @@ package fuse
 import (
 	"log/slog"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -16,18 +17,17 @@ var modes = []struct {
 	applies             func() bool
 }{
 	{
-		"direct", "it cannot open its files by handle, so they bypass the page cache",
-		"run it as root with CAP_DAC_READ_SEARCH", func() bool { return !self.OpensHandles() },
-	},
-	{
-		"revalidate", "it cannot set the times of other users' files, so it takes longer to follow their sizes",
-		"give it CAP_FOWNER", func() bool { return !proc.Capable(unix.CAP_FOWNER) },
+		"direct", "it cannot open its files by handle or see what programs do with them, so they bypass the page cache",
+		"run it as root with CAP_DAC_READ_SEARCH and CAP_SYS_PTRACE", bypassesCache,
 	},
 	{
 		"hidden-callers", "/proc does not show it all programs",
 		"run it in the host's PID namespace with CAP_SYS_PTRACE", func() bool { return !proc.SeesCallers() },
 	},
 }
+
+// bypassesCache reports whether the mode is "direct".
+var bypassesCache = sync.OnceValue(func() bool { return !self.OpensHandles() || !proc.Capable(unix.CAP_SYS_PTRACE) })
 
 // Mode names the slower modes in which this process serves mounts, with commas between them; "": none.
 func Mode() string {

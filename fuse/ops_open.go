@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/isize"
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
@@ -104,8 +105,8 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 	a, grew, shrank := client.KnownAttr(file, within)
 	mayBypass, inTrash := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY, state.InTrash(in.NodeId)
 	h.Direct = f.direct || a.Extra&inode.NoDataCache != 0 || inTrash && mayBypass
-	if !self.OpensHandles() && !h.Ino.ReadOnly() { // the kernel's size cannot always be lowered: it would read zeros
-		h.Direct = h.Direct || mayBypass || shrank && !h.writable()
+	if !h.Ino.ReadOnly() && (bypassesCache() || !proc.Shows(in.Pid)) { // the kernel's size cannot be kept in step with its pages
+		h.Direct = h.Direct || mayBypass || shrank && !h.writable() && !self.OpensHandles()
 	}
 	first, keep := h.open.Add(&h.Handle, &cache.Opening{
 		Attr: f.shown(in, &a), Thread: in.Pid, Grew: grew, Shrank: shrank, BesideWriter: file.BesideWriter(),

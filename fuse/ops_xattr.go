@@ -41,6 +41,9 @@ func (f *fileSystem) GetXAttr(cancel <-chan struct{}, h *gofuse.InHeader, name s
 	if code = checkXattrName(name); code != gofuse.OK {
 		return 0, code
 	}
+	if name == inode.XattrCaps && f.notify.OwnCall(h.Pid) != nil { // see self.File.SetAttr
+		return 0, gofuse.ENODATA
+	}
 	ino := f.nodes.Ino(h.NodeId)
 	if inode.IsACL(name) {
 		f.inodes.Get(ino).GrantACL()

@@ -18,9 +18,9 @@ func TestSlowerModes(t *testing.T) {
 		rig.MountOptions
 		mode string
 	}{
-		"direct":     {rig.MountOptions{Lacks: few}, "direct,hidden-callers"},
-		"revalidate": {rig.MountOptions{Lacks: []uintptr{unix.CAP_FOWNER}, OwnPIDs: true}, "revalidate,hidden-callers"},
-		"read-only":  {rig.MountOptions{Options: "ro", OwnPIDs: true}, "hidden-callers"},
+		"direct":    {rig.MountOptions{Lacks: few}, "direct,hidden-callers"},
+		"no-owner":  {rig.MountOptions{Lacks: []uintptr{unix.CAP_FOWNER}, OwnPIDs: true}, "hidden-callers"},
+		"read-only": {rig.MountOptions{Options: "ro", OwnPIDs: true}, "hidden-callers"},
 	} {
 		m := c.MountWith(t, way.MountOptions)
 		p := pair{m.Dir + "/" + name, there + "/" + name}
@@ -42,7 +42,9 @@ func TestSlowerModes(t *testing.T) {
 			testRewrittenWhileRead(t, p)
 		})
 		t.Run(name+"/NewModeOfClosedFile", func(t *testing.T) { testNewModeOfClosedFile(t, p) })
+		t.Run(name+"/NewModeOfOpenFile", func(t *testing.T) { testNewModeOfOpenFile(t, p) })
 		if way.Options != "ro" {
+			t.Run(name+"/RefreshKeepsRights", func(t *testing.T) { testRefreshKeepsRights(t, p) })
 			t.Run(name+"/TruncationAfterAppend", func(t *testing.T) { testTruncationAfterAppend(t, p) })
 		}
 	}
@@ -86,4 +88,41 @@ func testNewModeOfClosedFile(t *testing.T, p pair) {
 		must(t, os.Chmod(there, 0o644))
 		must(t, as(1000, 1000, read))
 	}
+}
+
+// A growing size makes the kernel discard that answer, too.
+func testNewModeOfOpenFile(t *testing.T, p pair) {
+	here, there := p.at("open")
+	writer := open(t, there, os.O_WRONLY|os.O_CREATE|os.O_APPEND)
+	must(t, writer.Chown(1001, 1001))
+	open(t, here, os.O_RDONLY)
+	beside(t, func() {
+		for range 10 {
+			for mode, refusal := range map[os.FileMode]error{0o600: unix.EACCES, 0o644: nil} {
+				must(t, writer.Chmod(mode))
+				err := as(1000, 1000, func() error { return unix.Faccessat2(unix.AT_FDCWD, here, unix.R_OK, unix.AT_EACCESS) })
+				want(t, "access under "+mode.String(), err, refusal)
+			}
+		}
+	}, func() error { _, err := writer.WriteString("record\n"); return err })
+}
+
+// A lock gives the kernel the size of another user's file. The call by which the mount does that changes nothing.
+func testRefreshKeepsRights(t *testing.T, p pair) {
+	here, there := p.at("program")
+	write(t, there, "a long text")
+	must(t, os.Chown(there, 1001, 1001))
+	f := open(t, here, os.O_RDWR)
+	must(t, os.Truncate(there, 1))
+	must(t, unix.Chmod(there, 0o6777))
+	capabilities := append([]byte{0, 0, 0, 2, 1}, make([]byte, 15)...)
+	must(t, unix.Setxattr(there, "security.capability", capabilities, 0))
+	before := stat(t, there)
+	must(t, unix.Flock(int(f.Fd()), unix.LOCK_EX))
+	want(t, "the kernel's size", kernelSize(t, f), 1)
+	after := stat(t, there)
+	want(t, "the mode", after.Mode, before.Mode)
+	want(t, "the ctime", after.Ctim, before.Ctim)
+	_, err := unix.Getxattr(there, "security.capability", nil)
+	must(t, err)
 }

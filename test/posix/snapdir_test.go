@@ -111,7 +111,7 @@ func (s snapCase) readOnly(t *testing.T) {
 	for what, err := range map[string]error{
 		"write": opens(file, unix.O_WRONLY), "O_TRUNC": opens(file, unix.O_TRUNC), "truncate": os.Truncate(file, 0),
 		"create": opens(dir+"/x", unix.O_CREAT),
-		"mkdir": os.Mkdir(dir+"/x", 0o755), "symlink": os.Symlink("x", dir+"/x"), "unlink": unix.Unlink(file),
+		"mkdir":  os.Mkdir(dir+"/x", 0o755), "symlink": os.Symlink("x", dir+"/x"), "unlink": unix.Unlink(file),
 		"chmod": os.Chmod(dir, 0), "chown": os.Chown(file, 1, 1), "utimes": unix.Utimes(file, nil),
 		"setxattr": unix.Setxattr(file, "user.y", nil, 0), "removexattr": unix.Removexattr(file, "user.x"),
 		"link out": os.Link(file, s.b+"/x"), "link in": os.Link(living, dir+"/x"),

@@ -30,14 +30,17 @@ var (
 	Root     = &Setting{Name: "root"}
 	ReadOnly = &Setting{Name: "read-only", Limits: calls.Limits{ReadOnly: true}}
 	user     = &Setting{
-		Name: "user", Limits: calls.Limits{Hidden: true, Direct: true}, modes: "direct,revalidate,hidden-callers", enter: becomeUser,
+		Name: "user", Limits: calls.Limits{Hidden: true, Direct: true}, modes: "direct,hidden-callers", enter: becomeUser,
 	}
 )
 
 var allSettings = Settings{
 	Root,
 	ReadOnly,
-	{Name: "own-pids", Limits: calls.Limits{Hidden: true}, modes: "hidden-callers", namespaces: unix.CLONE_NEWPID, enter: mountProc},
+	{
+		Name: "own-pids", Limits: calls.Limits{Hidden: true, Direct: true}, modes: "hidden-callers",
+		namespaces: unix.CLONE_NEWPID, enter: mountProc,
+	},
 	{Name: "docker-caps", Limits: calls.Limits{Hidden: true, Direct: true}, modes: "direct,hidden-callers", enter: keepDockerCaps},
 	user,
 }
@@ -45,8 +48,7 @@ var allSettings = Settings{
 // Settings are those of a run.
 type Settings []*Setting
 
-// ParseSettings takes names with commas between them. None means all, but in the machine of test/vm, which has no
-// fusermount3, only root's two.
+// ParseSettings takes names with commas between them. None means all.
 func ParseSettings(names string) (list Settings, _ error) {
 	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return r == ',' || r == ' ' }) {
 		i := slices.IndexFunc(allSettings, func(s *Setting) bool { return s.Name == name })
@@ -55,13 +57,10 @@ func ParseSettings(names string) (list Settings, _ error) {
 		}
 		list = append(list, allSettings[i])
 	}
-	switch {
-	case list != nil:
-		return list, nil
-	case os.Getenv("VARVE_VM") != "":
-		return Settings{Root, ReadOnly}, nil
+	if list == nil {
+		return allSettings, nil
 	}
-	return allSettings, nil
+	return list, nil
 }
 
 // Writable leaves ReadOnly out. If no other is left, Root takes its place.

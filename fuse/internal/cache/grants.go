@@ -57,7 +57,11 @@ type Question struct {
 	o       *Inode // nil: it is not open
 	notices uint64
 	size    isize.Request
-	queued  *OwnCall // a Refresh that was not awaited, since the asker might hold the inode's lock
+	queued  *OwnCall      // a Refresh that was not awaited, since the asker might hold the inode's lock
+	pause   time.Duration // before the next Revalidate
+
+	// needless is for the Revalidate of a READ. Once that has other bytes to fetch, the call could only raise the size.
+	needless func() bool
 }
 
 // Question notes that the attributes of an inode are about to be read for the kernel.
@@ -138,7 +142,7 @@ func (o *Inode) recallAttrs() (begun uint64, needed bool) {
 	return o.grants.seq, o.grants.attrs != 0
 }
 
-// recallAll is for attributes and pages of s. It says which of them the kernel has to be told of; then: forgotAll.
+// recallAll is for attributes and pages of s. It says which of them the kernel has to be told of; then: forgot.
 func (o *Inode) recallAll(s Span) (begun uint64, attrs, pages bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -146,17 +150,10 @@ func (o *Inode) recallAll(s Span) (begun uint64, attrs, pages bool) {
 	return o.grants.seq, o.grants.attrs != 0, o.grants.pages != 0 || s != WholeInode
 }
 
-func (o *Inode) forgotAll(begun uint64, s Span) {
+func (o *Inode) forgot(begun uint64, allPages bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.grants.forgotten(begun, s == WholeInode)
-	o.saved.empty = o.saved.empty || o.grants.pages == 0
-	o.save()
-}
-
-func (o *Inode) forgot(begun uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.grants.forgotten(begun, false)
+	o.grants.forgotten(begun, allPages)
+	o.saved.empty = o.saved.empty || allPages && o.grants.pages == 0
 	o.save()
 }

@@ -122,7 +122,7 @@ func (n *Invalidator) Attr(ino inode.Ino) {
 		}
 		send = func(by *notify.Sender) {
 			n.sendInode(by, ino, -1, notify.WholeFile)
-			o.forgot(begun)
+			o.forgot(begun, false)
 		}
 	}
 	if host := n.Inodes.Host; !host.Await(host.Go(send), Patience) {
@@ -288,7 +288,7 @@ func (n *Invalidator) dropNow(by *notify.Sender, o *Inode, s Span) {
 	} else if attrs {
 		n.sendInode(by, o.ino, -1, notify.WholeFile)
 	}
-	o.forgotAll(lent, s)
+	o.forgot(lent, s == WholeInode)
 }
 
 // replyGrace is after what time the kernel is told once more of an inode that it did not know.

@@ -26,13 +26,14 @@ type OwnCall struct {
 
 	kind     isize.Kind
 	o        *Inode
+	needless func() bool   // see Question
 	thread   atomic.Uint32 // in /proc
 	sealed   atomic.Bool   // it has the inode's lock, or needs none
 	answered atomic.Pointer[isize.Request]
 	file     self.Opened   // nil: not open. Guarded by Inode.mu
+	seen     isize.Attr    // by the last measure; likewise
 	running  notify.Notice // done when the call has returned
 	err      error         // set before that
-	left     isize.Access  // what the kernel has after a Revalidate; likewise
 }
 
 // ownCalls are those under way, by thread.
@@ -72,7 +73,9 @@ func (n *Invalidator) onThread(c *OwnCall, run func(inRequests, inProc uint32)) 
 // Question is Inodes.Question for its request.
 func (c *OwnCall) Question(asker *gofuse.InHeader) Question {
 	c.seal()
-	return c.o.question(c.kind, asker)
+	q := c.o.question(c.kind, asker)
+	q.needless = c.needless
+	return q
 }
 
 // seal notes that later requests need another call.
@@ -89,7 +92,7 @@ func (c *OwnCall) seal() {
 func (c *OwnCall) Answered(q *Question) { c.answered.Store(&q.size) }
 
 // startCall begins a call, or joins a Refresh that has not loaded anything yet.
-func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeader) *OwnCall {
+func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeader, needless func() bool) *OwnCall {
 	o = n.Inodes.Open(o.ino) // the call may outlast the last handle
 	o.mu.Lock()
 	if c := o.refresh; kind == isize.SetAttr && c != nil {
@@ -98,7 +101,7 @@ func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeade
 		return c
 	}
 	defer o.mu.Unlock()
-	c := &OwnCall{Ino: o.ino, kind: kind, Asker: *asker, o: o}
+	c := &OwnCall{Ino: o.ino, kind: kind, Asker: *asker, o: o, needless: needless, seen: isize.Attr{Size: isize.Max}}
 	if kind == isize.SetAttr {
 		o.refresh = c
 	}
@@ -158,7 +161,7 @@ func (n *Invalidator) find(c *OwnCall) (self.Opened, error) {
 		})
 	})
 	for !host.Sleep(nearPatience, found.Done) {
-		if host.State(thread.Load()) == proc.Blocked {
+		if mayBeBlocked(host, thread.Load()) {
 			host.Then(found, func() {
 				if err == nil {
 					file.Close()
@@ -192,9 +195,8 @@ func (n *Invalidator) call(c *OwnCall, inRequests, inProc uint32) error {
 func (n *Invalidator) revalidate(c *OwnCall, file self.Opened) error {
 	o, before := c.o, c.measure().Size
 	err := file.GetAttr()
-	after := c.measure()
-	if c.left = after.Access; c.answered.Load() != nil {
-		if after.Size < before || o.Size().Outgrown() {
+	if after := c.measure().Size; c.answered.Load() != nil {
+		if after != before || o.Size().Outgrown() {
 			n.dropCached(context.Background(), o, WholeInode)
 		}
 		o.withoutRaise(func() { o.size.Revalidated(c.answered.Load()) })
@@ -202,32 +204,38 @@ func (n *Invalidator) revalidate(c *OwnCall, file self.Opened) error {
 	return err
 }
 
-// measure reads what the kernel has, while the call lasts. Otherwise the size is isize.Max.
-func (c *OwnCall) measure() (kernel isize.Attr) {
-	kernel.Size = isize.Max
-	c.o.withoutRaise(func() {
-		if c.file == nil {
-			return
-		}
-		if a, err := c.file.Cached(); err == nil {
-			kernel = a
-			c.o.size.Measured(a)
-		}
-	})
-	return kernel
+// measure reads what the kernel has, while the call lasts. Before that the size is isize.Max, and then the last one read.
+func (c *OwnCall) measure() isize.Attr {
+	c.o.lockBetweenRaises(context.Background())
+	defer c.o.mu.Unlock()
+	if c.file == nil {
+		return c.seen
+	}
+	if a, err := c.file.Cached(); err == nil {
+		c.seen = a
+		c.o.size.Measured(a)
+	}
+	return c.seen
 }
 
 // busy says whether it is neither over, nor waits for the lock of the inode or of a page.
-func (c *OwnCall) busy() bool {
-	thread := c.thread.Load()
-	return !c.running.Over() && (thread == 0 || c.o.host.State(thread) != proc.Blocked)
+func (c *OwnCall) busy() bool { return !c.running.Over() && !mayBeBlocked(c.o.host, c.thread.Load()) }
+
+// mayBeBlocked reports whether a thread of the mount waits for a lock in the kernel, or /proc does not tell. Thread 0 has
+// not begun.
+func mayBeBlocked(host Host, thread uint32) bool {
+	if thread == 0 {
+		return false
+	}
+	state := host.State(thread)
+	return state == proc.Blocked || state == proc.Unreadable
 }
 
 // blocked says whether it waits for the inode's lock.
 func (c *OwnCall) blocked() bool { return !c.sealed.Load() && !c.busy() && !c.sealed.Load() }
 
 // Refresh makes the kernel take the attributes of a file, which need not be open, unless the asker holds its lock.
-// Where the mount may not set the file's times, it revalidates until the kernel has the mode and owner. It reports
+// A read-only mount revalidates until the kernel has the mode and owner. It reports
 // whether it was held up, so that it is worth another try.
 func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofuse.InHeader) (again bool) {
 	o, a := n.Inodes.Open(attr.Ino), attrOf(attr)
@@ -236,24 +244,35 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 	if n.refreshFor(ctx, q, a) != nil || q.queued != nil || q.size.IsReady() { // the request meets the end of ctx, too
 		return ctx.Err() != nil
 	}
-	for range isize.Attempts {
-		c := n.startCall(o, isize.Revalidation, asker)
-		if o.pollUntil(ctx, c.running.Done, c.running.Over) != nil {
-			return true
-		}
-		if c.err != nil || c.left == a.Access {
-			return c.err == errRootLocked
+	for range isize.AccessAttempts {
+		c, err := n.revalidateFor(ctx, q)
+		if err != nil || c.err != nil || c.seen.Access == a.Access {
+			return err != nil || c.err == errRootLocked
 		}
 	}
 	return false
 }
 
+// revalidateFor is isize.Revalidate. Each further one for a question pauses longer, for the holder of the inode's lock.
+func (n *Invalidator) revalidateFor(ctx context.Context, q *Question) (*OwnCall, error) {
+	if q.pause > 0 {
+		q.o.host.Sleep(q.pause, nil)
+	}
+	q.pause += shortestPause
+	c := n.startCall(q.o, isize.Revalidation, q.Asker, nil)
+	err := q.o.pollUntil(ctx, c.running.Done, c.running.Over)
+	if err == nil && c.err != nil {
+		q.size.Unreachable()
+	}
+	return c, err
+}
+
 // refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold
 // that, as for SEEK_END.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr) error {
-	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker), q.o.host.Now(), q.kind == isize.Unlocked
+	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker, nil), q.o.host.Now(), q.kind == isize.Unlocked
 	err := q.o.pollUntil(ctx, c.running.Done, func() bool {
-		if !c.blocked() || q.o.Size().Changing() || !unlocked && q.o.host.State(q.Asker.Pid) == proc.Runnable {
+		if !c.blocked() || q.o.lockedForUs() || !unlocked && q.o.host.State(q.Asker.Pid) == proc.Runnable {
 			return c.running.Over() // /proc does not tell the call of a thread that runs
 		}
 		unlocked = unlocked || q.o.host.HoldsNoFileLock(q.Asker.Pid, q.forRead)
@@ -267,6 +286,13 @@ func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr)
 	return err
 }
 
+// lockedForUs says whether the inode's lock is held for a change that is in work, or for a Refresh.
+func (o *Inode) lockedForUs() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.size.Changing() || slices.ContainsFunc(o.calls, func(c *OwnCall) bool { return c.kind == isize.SetAttr && c.sealed.Load() })
+}
+
 // mayAwaitItself says whether the asker may hold the lock for which c waits, although /proc has said otherwise. No other
 // mount changes a file that overlayfs copies up, so the kernel has its size already.
 func (n *Invalidator) mayAwaitItself(c *OwnCall, a isize.Attr) bool {
@@ -277,7 +303,7 @@ func (n *Invalidator) mayAwaitItself(c *OwnCall, a isize.Attr) bool {
 // raiseForRead is isize.Refresh for a READ. The holder of the inode's lock may be waiting for its pages, and so may the
 // call, once it has set the size.
 func (n *Invalidator) raiseForRead(ctx context.Context, io *PageIO, end int64) error {
-	c := n.startCall(io.open, isize.SetAttr, &io.asker)
+	c := n.startCall(io.open, isize.SetAttr, &io.asker, nil)
 	return io.open.pollUntil(ctx, c.running.Done, func() bool {
 		s := io.open.Size()
 		low, _ := s.Bounds()
@@ -289,17 +315,18 @@ func (n *Invalidator) raiseForRead(ctx context.Context, io *PageIO, end int64) e
 const lockPatience = 5 * time.Millisecond
 
 // lower is isize.Lower. It fails if a write that extends the file waits for a page of the READ: until that write is over,
-// the kernel takes no size.
+// the kernel takes no size. Without a Refresh nothing tells that an earlier call is over, and will not raise the size
+// again. Then it is enough if the kernel still has the smaller one after nearPatience.
 func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
-	o, size, begin, progress := io.open, int64(isize.Max), io.open.host.Now(), io.open.host.Now()
-	refresh := n.startCall(o, isize.SetAttr, &io.asker)
-	last := refresh
-	lowered := func() bool { return io.outdated() || o.Size().Lowered(&io.size, end) }
+	o, fetched, begin := io.open, *io, io.open.host.Now()
+	refresh := n.startCall(o, isize.SetAttr, &io.asker, nil)
+	last, progress := refresh, begin
+	lowered := func() bool { return fetched.outdated() || o.Size().Lowered(&fetched.size, end) }
 	unreachable := func() bool { return last != refresh && last.running.Over() && last.err != nil }
-	var done bool
 	o.poll(ctx, nil, forever, func() bool {
-		size = min(refresh.measure().Size, last.measure().Size)
-		if done = lowered(); done || unreachable() || ctx.Err() != nil {
+		refreshed := refresh.running.Over()
+		needed := min(refresh.measure().Size, last.measure().Size) > end || refreshed
+		if lowered() || unreachable() || ctx.Err() != nil {
 			return true
 		}
 		if o.since(begin) > Patience && o.Size().Clearing() { // the Refresh may wait for that, and that for these pages
@@ -309,19 +336,19 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 			progress = o.host.Now()
 		}
 		switch waited := o.since(progress); {
-		case !refresh.running.Over() && waited < lockPatience, last.busy():
-		case waited > nearPatience && (last != refresh || size <= end):
+		case !refreshed && waited < lockPatience, last.busy():
+		case waited > nearPatience && (last != refresh || !needed):
 			return true
-		case size > end:
-			last = n.startCall(o, isize.Revalidation, &io.asker)
+		case needed:
+			last = n.startCall(o, isize.Revalidation, &io.asker, lowered)
 		}
 		return false
 	})
-	if done {
+	if lowered() {
 		return true
 	}
 	if io.size.Ready(); unreachable() { // what is left is the short READ, if none from past the end is answered before it
 		return end > io.Off || io.End-io.Off <= PageSize
 	}
-	return size <= end
+	return last.measure().Size <= end && (refresh.running.Over() || o.Size().Setting()) // else a stalled write may raise it
 }

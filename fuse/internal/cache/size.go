@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 )
 
 // This file takes the steps that package isize asks for.
@@ -36,6 +37,9 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 		*q = o.question(q.kind, q.Asker)
 		return false, nil
 	}
+	if q.needless != nil && q.needless() {
+		return false, status.Interrupted
+	}
 	for err == nil {
 		if err = q.awaitOverdue(ctx); err != nil {
 			break
@@ -52,8 +56,7 @@ func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr
 		case isize.Refresh:
 			err = n.refreshFor(ctx, q, a)
 		case isize.Revalidate:
-			r := n.startCall(o, isize.Revalidation, q.Asker)
-			err = o.pollUntil(ctx, r.running.Done, r.running.Over)
+			_, err = n.revalidateFor(ctx, q)
 		case isize.Wait:
 			err = q.awaitCleared(ctx)
 		case isize.Drop:

@@ -31,8 +31,12 @@ const (
 	Read                     // it fills pages
 )
 
-// Attempts is how often a request reloads before it turns to Refresh, and how often it revalidates.
+// Attempts is how often a request reloads before it turns to Refresh, and how often it revalidates for a size.
 const Attempts = 3
+
+// AccessAttempts is how often it revalidates for a mode or owner. Each write overtakes a Revalidate, so beside a writer
+// the attempts must outlast the Refresh that waits for the lock. They end since the kernel may be unable to show an owner.
+const AccessAttempts = 250
 
 // Request is the state of one request.
 type Request struct {
@@ -56,6 +60,9 @@ func (r *Request) first(step Step) bool {
 // Ready notes that a Refresh has loaded attributes since r began, so that the kernel discards the answer to r; or that a
 // Lower has done what it can.
 func (r *Request) Ready() { r.ready = true }
+
+// Unreachable notes that a Revalidate has failed, so that r needs no further one.
+func (r *Request) Unreachable() { r.revalidations = AccessAttempts }
 
 // IsReady says whether it has.
 func (r *Request) IsReady() bool { return r.ready }
@@ -100,7 +107,7 @@ func (s *State) Attrs(r *Request, a Attr) Step {
 		return s.reload(r)
 	case stat && (outdated || needsLock) && r.first(Refresh):
 		return Refresh
-	case stat && outdated && r.revalidations < Attempts:
+	case stat && (outdated && r.revalidations < Attempts || !s.checksBy(a) && r.revalidations < AccessAttempts):
 		r.revalidations++
 		return Revalidate
 	case a.Size > s.low:
@@ -120,7 +127,7 @@ func (s *State) grow(r *Request, a Attr) Step {
 		return Drain
 	case r.kind == Truncate && r.reloads == 0:
 		return s.answer(r, a)
-	case r.kind == Stat && !s.checksBy(a): // a Raise would make the kernel discard the mode
+	case (r.kind == Stat || r.kind == Revalidation) && !s.checksBy(a): // a Raise would make the kernel discard the mode
 		return s.answer(r, a)
 	}
 	if (r.kind == Stat || r.kind == Unlocked) && s.Writers > 0 {
@@ -138,6 +145,7 @@ func (s *State) mayLack(r *Request) bool {
 }
 
 func (s *State) answer(r *Request, a Attr) Step {
+	resizes := a.Size < s.high || a.Size > s.low && !s.checksBy(a) // else a Raise precedes the answer
 	s.report(a.Size)
 	r.gen, s.high = s.gen, max(s.high, a.Size)
 	if r.kind == Locked {
@@ -146,7 +154,7 @@ func (s *State) answer(r *Request, a Attr) Step {
 	if r.kind == Stat && !s.pending.exact { // if all else has failed, the answer has to do it
 		s.access = a.Access
 	}
-	if r.kind == Revalidation && a.Size < s.high && r.first(Answer) {
+	if r.kind == Revalidation && resizes && r.first(Answer) {
 		s.clearing++
 	}
 	return Answer
@@ -199,12 +207,12 @@ func (s *State) Pages(r *Request, end int64, short bool) Step {
 	switch {
 	case short && r.gen != s.gen && s.latest > end:
 		return s.reload(r)
-	case short && s.high > end && !r.ready:
-		return Lower
 	case s.outgrown && r.first(Wait):
 		return Wait
 	case s.outgrown: // the Revalidate waits for this page, to clear bytes that are inside the size
 		return Refuse
+	case short && s.high > end && !r.ready:
+		return Lower
 	case s.disturbed && s.Mappable > 0 && end > s.settled() && r.first(Refresh): // a store past the size would be lost
 		return Refresh
 	}

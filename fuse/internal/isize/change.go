@@ -45,8 +45,9 @@ func (s *State) Changed(c Change) (from, to int64, grows bool) {
 			from, s.outgrown = min(from, s.settled()), s.Clearing()
 		}
 		s.report(c.Size)
-		s.high, s.pending = max(s.high, c.End), update{thread: c.Thread, size: c.End, least: min(c.End, c.Size)}
+		s.high, s.pending = max(s.high, c.End), update{least: min(c.End, c.Size)}
 	}
+	s.pending.thread, s.pending.size = c.Thread, max(s.pending.size, c.End) // a Revalidate may lower the size before that
 	s.floor, s.wroteBack = max(s.floor, min(c.End, s.settled())), false
 	return from, to, grows
 }

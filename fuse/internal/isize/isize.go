@@ -60,7 +60,7 @@ type State struct {
 	dropped   uint32 // counts drops of the last page since the last Drain
 
 	changes  int  // in work
-	clearing int  // calls of Revalidate that have got a smaller size, and have not returned
+	clearing int  // calls of Revalidate that have got another size, and have not returned
 	outgrown bool // a change has raised the size again meanwhile
 }
 
@@ -146,6 +146,9 @@ func (s *State) Passed() int64 { return s.passed }
 
 // Changing says whether a request between Begin and End is in work.
 func (s *State) Changing() bool { return s.changes > 0 }
+
+// Setting says whether the last holder of the inode's lock has sent a SETATTR.
+func (s *State) Setting() bool { return s.pending.exact }
 
 // Harmless says whether attributes may go to the kernel with a name, and without any Step.
 func (s *State) Harmless(a Attr) bool {

@@ -1,284 +1,258 @@
-package isize
+package isize_test
+
+import "github.com/varvefs/varve/fuse/internal/isize"
 
 // Linux's rules for the size, mode and pages of a FUSE inode without the write-back cache, from 5.2 to 7.3, with
 // preemption between any two steps. Each function names the one of the kernel that it stands for. Read-ahead, large
 // folios and writes of several requests are left out.
 
 type kernel struct {
-	size     int8 // i_size
-	mode     uint8
-	valid    bool  // the attributes have not timed out
-	unstable bool  // FUSE_I_SIZE_UNSTABLE
-	owner    uint8 // of i_rwsem
+	size     int64 // i_size
+	mode     uint32
+	valid    bool    // the attributes have not timed out
+	unstable bool    // FUSE_I_SIZE_UNSTABLE
+	frozen   bool    // FUSE_NOWRITE
+	owner    *thread // of i_rwsem
+	rootBusy bool    // the lock of the mount's root is held
 	pages    [pages]page
 }
 
 type page struct {
-	bytes    [pageSize]uint8
+	bytes    *[pageSize]uint8
 	uptodate bool
 	locked   bool
-	inWork   bool // it is locked for a request that the mount has not answered
-	doomed   bool // a drop waits for its lock
+	writing  bool // under write-back
 	dirty    bool
 }
 
-func (w *world) page(at int8) *page { return &w.kernel.pages[at/pageSize] }
+func (p *page) free() bool { return !p.locked && !p.writing }
+
+func newPage() page { return page{bytes: new([pageSize]uint8)} }
+
+func (w *world) page(at int64) *page { return &w.kernel.pages[at/pageSize] }
 
 // bump raises attr_version.
 func (w *world) bump() {
 	w.kernel.valid = false
-	w.each(func(v *vars) { v.overtaken = true })
+	for _, t := range w.threads {
+		t.overtaken = true
+	}
 }
 
-// remove takes a page out of the cache. Readers keep what they hold.
-func (w *world) remove(at int8) {
-	p := w.page(at)
-	w.each(func(v *vars) {
-		if v.holds == cachedPage && w.page(v.pos) == p {
-			v.holds, v.bytes = droppedPage, p.bytes
+// invalidate is invalidate_inode_pages2_range. Readers keep the pages that they hold.
+func (w *world) invalidate(t *thread, from, to int64) {
+	for at := from / pageSize * pageSize; at < min(to, fileMax); at += pageSize {
+		if p := w.page(at); p.uptodate || p.locked {
+			t.await("drops a page", func() bool { return !p.locked })
+			if p.locked = true; p.writing {
+				t.await("waits for the write-back", func() bool { return !p.writing })
+			}
+			w.writePage(t, at)
+			*p = newPage()
 		}
-	})
-	*p = page{}
-}
-
-// invalidate is invalidate_inode_pages2 for one page, which it writes first if that is dirty.
-func (w *world) invalidate(at int8) {
-	w.writePage(at)
-	w.remove(at)
+	}
 }
 
 // writePage writes a dirty page up to the size, and clears its rest. Programs store the value that is there.
-func (w *world) writePage(at int8) {
-	p, first := w.page(at), at/pageSize*pageSize
-	for i := first; p.dirty && i < first+pageSize; i++ {
-		if i >= w.kernel.size {
+func (w *world) writePage(t *thread, first int64) {
+	k, p := &w.kernel, w.page(first)
+	if !p.dirty {
+		return
+	}
+	if p.dirty, p.writing = false, true; k.frozen {
+		t.await("waits for the truncation", func() bool { return !k.frozen })
+	}
+	for i := first; i < first+pageSize; i++ {
+		if i >= k.size {
 			p.bytes[i-first] = 0
 		} else if i < w.file.size {
-			w.check(w.file.ever[i]&(1<<p.bytes[i-first]) != 0 || w.kernel.owner != 0 && p.bytes[i-first] != 0, wrongStore)
+			w.check(w.file.ever[i]&(1<<p.bytes[i-first]) != 0 || k.owner != nil && p.bytes[i-first] != 0, wrongStore)
 		}
 	}
-	p.dirty = false
+	w.serveWriteBack(t, first, min(k.size, first+pageSize))
+	t.step("ends the write-back")
+	p.writing = false
 }
 
-func (w *world) unlockPage(at int8) {
-	p := w.page(at)
-	if p.locked, p.inWork = false, false; p.doomed {
-		w.dropPage(at)
-	}
+func (w *world) unlocked(from, to int64) bool {
+	return from >= to || w.page(from).free() && w.page(to-1).free()
 }
 
-// clearPages is truncate_pagecache_range. It returns false while one of the pages is locked.
-func (w *world) clearPages(from, to int8) bool {
-	for i := from; i < to; i++ {
-		if w.page(i).locked {
-			return false
-		}
-	}
+// clearPages is truncate_pagecache_range, for pages that are unlocked.
+func (w *world) clearPages(from, to int64) {
 	for i := from; i < to; i++ {
 		if i%pageSize == 0 && i+pageSize <= to {
-			w.remove(i)
+			*w.page(i) = newPage()
 		}
 		w.page(i).bytes[i%pageSize] = 0
 	}
-	return true
 }
 
-func (t *thread) lockInode(then func(w *world, v *vars)) {
-	t.await("locks the inode", func(w *world, v *vars) bool {
-		if w.kernel.owner != 0 {
-			return false
-		}
-		w.kernel.owner = v.id
-		then(w, v)
-		return true
-	})
+// clearFrom is truncate_pagecache.
+func (w *world) clearFrom(t *thread, size int64) {
+	t.await("clears past the size", func() bool { return w.unlocked(size, fileMax) })
+	w.clearPages(size, fileMax)
 }
 
-// getattr is fuse_do_getattr and fuse_change_attributes.
-func (t *thread) getattr(kind Kind, forRead bool) {
-	t.step("sends GETATTR", func(_ *world, v *vars) { v.overtaken = false })
-	t.serveAttrs(kind, forRead)
-	if t.is("takes the answer, unless it is overtaken", func(w *world, v *vars) bool {
-		k := &w.kernel
-		if v.overtaken || k.unstable {
-			return false
-		}
-		old := k.size
-		k.size, k.mode = v.size, v.mode
-		w.bump()
-		return old != k.size
-	}) {
-		t.await("clears past the new size", func(w *world, v *vars) bool { return w.clearPages(v.size, fileMax) })
+func (w *world) lockInode(t *thread) {
+	t.await("locks the inode", func() bool { return w.kernel.owner == nil })
+	w.kernel.owner = t
+}
+
+// notifyInode is fuse_reverse_inval_inode.
+func (w *world) notifyInode(t *thread, off, length int64) {
+	t.step("invalidates the attributes")
+	if w.bump(); off >= 0 {
+		w.invalidate(t, off, pick(length > 0, off+length, fileMax))
 	}
 }
 
+// notifyStore is fuse_notify_store of a last byte that cannot be read.
+func (w *world) notifyStore(t *thread, size int64) {
+	if t.step("raises the size"); size > w.kernel.size {
+		w.kernel.size = size
+		w.bump()
+	}
+	t.await("fails to store", func() bool { return !w.page(size - 1).locked })
+}
+
+// getattr is fuse_do_getattr and fuse_change_attributes.
+func (w *world) getattr(t *thread, forRead bool) error {
+	t.overtaken = false
+	a := w.serveGetAttr(t, forRead)
+	k := &w.kernel
+	if t.step("takes the attributes, unless they are overtaken"); a.err != nil || t.overtaken || k.unstable {
+		return a.err
+	}
+	old := k.size
+	w.bump()
+	if k.size, k.mode, k.valid = a.size, a.mode, a.valid; old != a.size {
+		w.clearFrom(t, a.size)
+	}
+	return nil
+}
+
 // update is fuse_update_attributes, at the beginning of a call.
-func (t *thread) update(forRead bool) {
-	if t.is("begins", func(w *world, v *vars) bool { w.begin(v); v.size = w.kernel.size; return !w.kernel.valid }) {
-		t.getattr(Stat, forRead)
+func (w *world) update(t *thread, forRead bool) {
+	if w.begin(t); !w.kernel.valid {
+		_ = w.getattr(t, forRead)
 	}
 }
 
 // setattr is fuse_do_setattr.
-func (t *thread) setattr(kind Kind, change func(w *world)) {
-	t.lockInode(func(w *world, _ *vars) { w.kernel.unstable = kind == Truncate })
-	t.serveSetAttr(kind, change)
-	if t.is("takes the answer", func(w *world, v *vars) bool {
-		k := &w.kernel
-		v.from, k.size, k.mode = k.size, v.size, v.mode
-		w.bump()
-		return v.from != k.size
-	}) {
-		t.await("clears past the smaller size", func(w *world, v *vars) bool { return w.clearPages(min(v.from, v.size), fileMax) })
-		t.await("drops all pages", func(w *world, _ *vars) bool {
-			if w.page(0).locked || w.page(pageSize).locked {
-				return false
-			}
-			w.invalidate(0)
-			w.invalidate(pageSize)
-			return true
-		})
+func (w *world) setattr(t *thread, kind isize.Kind) {
+	k := &w.kernel
+	if w.lockInode(t); kind == isize.Truncate {
+		t.await("stops write-backs", func() bool { return !w.page(0).writing })
+		k.frozen, k.unstable = true, true
 	}
-	t.step("unlocks the inode", func(w *world, _ *vars) { w.kernel.owner, w.kernel.unstable = 0, false })
+	a := w.serveSetAttr(t, kind)
+	t.step("takes the attributes")
+	old := k.size
+	k.size, k.mode, k.frozen = a.size, a.mode, false
+	if w.bump(); old != a.size {
+		w.clearFrom(t, min(old, a.size))
+		w.invalidate(t, 0, fileMax)
+	}
+	t.step("unlocks the inode")
+	k.owner, k.unstable = nil, false
 }
 
 // getPage is filemap_get_pages and fuse_read_folio. It returns false at the kernel's end of the file, and after an error.
-func (t *thread) getPage(pos int8) bool {
-	const end, hit, miss = 0, 1, 2
-	switch t.do("looks for the page", func(w *world, v *vars) int {
-		switch p := w.page(pos); {
-		case pos >= w.kernel.size:
-			w.check(pos >= v.least, wrongSize)
-			return end
-		case p.uptodate:
-			v.pos, v.holds = pos, cachedPage
-			return hit
-		case p.locked:
-			return blocked
-		default:
-			v.pos, p.locked, p.inWork, v.overtaken = pos, true, true, false
-			return miss
+func (w *world) getPage(t *thread, pos int64) bool {
+	k, p := &w.kernel, w.page(pos)
+	t.await("looks for the page", func() bool { return pos >= k.size || p.uptodate || !p.locked })
+	if pos >= k.size {
+		w.check(pos >= t.least, wrongSize)
+		return false
+	}
+	if !p.uptodate {
+		p.locked, t.overtaken = true, false
+		bytes, end, ok := w.serveRead(t, pos)
+		t.step("takes the page, and a short READ unless it is overtaken")
+		p.locked = false
+		if w.check(ok, interrupted); !ok {
+			return false
 		}
-	}) {
-	case end:
-		return false
-	case hit:
-		return true
-	}
-	if !t.serveRead() {
-		t.step("fails", func(w *world, _ *vars) { w.faults |= interrupted; w.unlockPage(pos) })
-		return false
-	}
-	t.step("takes the page, and a short READ unless it is overtaken", func(w *world, v *vars) {
-		k, p := &w.kernel, w.page(pos)
-		if v.size < (pos/pageSize+1)*pageSize && v.size < k.size && !v.overtaken && !k.unstable {
-			k.size = v.size
+		if end < pos+pageSize && end < k.size && !t.overtaken && !k.unstable {
+			k.size = end
 			w.bump()
 		}
-		p.bytes, p.uptodate, v.holds, v.bytes = v.bytes, true, cachedPage, [pageSize]uint8{}
-		w.unlockPage(pos)
-	})
+		*p.bytes, p.uptodate = bytes, true
+	}
+	t.holds = p.bytes
 	return true
 }
 
-// copyOut is filemap_read or filemap_splice_read, up to the end of a page.
-func (t *thread) copyOut(pos int8) {
-	if !t.getPage(pos) {
+// copyOut is filemap_read or filemap_splice_read of one page.
+func (w *world) copyOut(t *thread, pos int64) {
+	if !w.getPage(t, pos) {
 		return
 	}
-	t.step("copies up to the size", func(w *world, v *vars) {
-		bytes, end := pick(v.holds == cachedPage, w.page(pos).bytes, v.bytes), (pos/pageSize+1)*pageSize
-		for i := pos; i < min(end, w.kernel.size); i++ {
-			w.shown[i] |= 1 << bytes[i%pageSize]
-		}
-		w.check(w.kernel.size >= min(end, v.least), wrongSize)
-		w.release(v)
-	})
-}
-
-// release gives a page up.
-func (w *world) release(v *vars) {
-	v.holds, v.bytes = noPage, [pageSize]uint8{}
-	w.each(func(other *vars) { other.draining &^= 1 << v.id })
-}
-
-// write is fuse_perform_write of one byte. An append goes to the kernel's size.
-func (t *thread) write(pos int8) {
-	t.lockInode(func(w *world, v *vars) {
-		v.from, v.pos = w.kernel.size, pick(pos == atEnd, w.kernel.size, pos)
-		w.kernel.unstable = v.pos >= w.kernel.size
-	})
-	t.await("clears a hole, and copies into the page", func(w *world, v *vars) bool {
-		p := w.page(v.pos)
-		if p.locked || !w.clearPages(v.from, v.pos) {
-			return false
-		}
-		if p.locked, p.inWork, v.reread = !p.uptodate, !p.uptodate, false; p.uptodate {
-			p.bytes[v.pos%pageSize] = v.id + 1
-		}
-		v.answered = p.uptodate
-		return true
-	})
-	t.serveWrite(pos == atEnd, false)
-	t.step("unlocks the page", func(w *world, v *vars) {
-		if !v.answered {
-			w.unlockPage(v.pos)
-		}
-	})
-	t.endWrite()
+	t.step("copies up to the size")
+	for i := pos; i < min(pos+pageSize, w.kernel.size); i++ {
+		w.shown[i] |= 1 << t.holds[i-pos]
+	}
+	w.check(w.kernel.size >= min(pos+pageSize, t.least), wrongSize)
 }
 
 const atEnd = -1
 
-// appendDirect is fuse_direct_write_iter.
-func (t *thread) appendDirect() {
-	t.lockInode(func(w *world, v *vars) { v.pos = w.kernel.size })
-	t.serveWrite(true, true)
-	t.endWrite()
+// write is fuse_perform_write of one byte. An append goes to the kernel's size.
+func (w *world) write(t *thread, off int64) {
+	w.lockInode(t)
+	old := w.kernel.size
+	pos := pick(off == atEnd, old, off)
+	p := w.page(pos)
+	w.kernel.unstable = pos >= old
+	t.await("clears a hole, and copies into the page", func() bool { return p.free() && w.unlocked(old, pos) })
+	w.clearPages(old, pos)
+	keeps := !p.uptodate
+	if p.locked = keeps; !keeps {
+		p.bytes[pos%pageSize] = t.value()
+	}
+	if w.serveWrite(t, pos, off == atEnd, false); keeps {
+		t.step("unlocks the page")
+		p.locked = false
+	}
+	w.endWrite(t, pos+1)
+}
+
+// writeDirect is fuse_direct_write_iter.
+func (w *world) writeDirect(t *thread, off int64) {
+	w.lockInode(t)
+	pos := pick(off == atEnd, w.kernel.size, off)
+	w.serveWrite(t, pos, off == atEnd, true)
+	w.endWrite(t, pos+1)
 }
 
 // rollBack is fuse_direct_IO after EFAULT: it truncates to the size that it has read. The mount must know that size.
-func (t *thread) rollBack() {
-	t.lockInode(func(w *world, v *vars) { v.pos = w.kernel.size })
-	t.step("sends SETATTR, which is refused", func(w *world, v *vars) {
-		low, high := w.mount.state.LockedBounds()
-		w.check(low <= int64(v.pos) && int64(v.pos) <= high, wrongSize)
-		w.kernel.owner = 0
-	})
+func (w *world) rollBack(t *thread) {
+	w.lockInode(t)
+	size := w.kernel.size
+	t.step("sends SETATTR, which is refused")
+	low, high := w.inode.Size().LockedBounds()
+	w.check(low <= size && size <= high, wrongBounds)
+	w.kernel.owner = nil
 }
 
 // endWrite is fuse_write_update_attr.
-func (t *thread) endWrite() {
-	t.step("raises the size, and unlocks the inode", func(w *world, v *vars) {
-		k := &w.kernel
-		k.size, k.unstable, k.owner = max(k.size, v.pos+1), false, 0
-		w.file.done = w.file.size
-		w.bump()
-	})
+func (w *world) endWrite(t *thread, end int64) {
+	t.step("raises the size, and unlocks the inode")
+	k := &w.kernel
+	k.size, k.unstable, k.owner = max(k.size, end), false, nil
+	w.file.done = w.file.size
+	w.bump()
 }
 
 // store is a store into a mapping of the first page, and msync.
-func (t *thread) store() {
-	if !t.getPage(0) {
+func (w *world) store(t *thread) {
+	if !w.getPage(t, 0) {
 		return
 	}
-	t.await("stores", func(w *world, v *vars) bool {
-		if v.holds == cachedPage && w.page(0).locked {
-			return false
-		}
-		w.page(0).dirty = w.page(0).dirty || v.holds == cachedPage
-		w.release(v)
-		return true
-	})
-	if t.is("writes the page", func(w *world, v *vars) bool {
-		p := w.page(0)
-		if !p.dirty {
-			return false
-		}
-		w.writePage(0)
-		p.locked, p.inWork, v.size = true, true, w.kernel.size
-		return true
-	}) {
-		t.serveWriteBack()
-	}
+	p := w.page(0)
+	t.await("stores", func() bool { return t.holds != p.bytes || p.free() })
+	p.dirty = p.dirty || t.holds == p.bytes
+	t.await("writes the page", func() bool { return !p.dirty || p.free() })
+	w.writePage(t, 0)
 }

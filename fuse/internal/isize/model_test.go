@@ -1,67 +1,138 @@
-package isize
+package isize_test
 
 import (
+	"context"
 	"flag"
+	"log/slog"
+	"math/rand/v2"
+	"os"
 	"slices"
-	"strings"
 	"testing"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/isize"
+	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/test/seeds"
 )
 
-var allTriples = flag.Bool("triples", false, "explore all sets of three calls, which takes minutes")
+var orders = flag.Int("orders", 1, "try each set of calls in so many times as many orders")
+
+var store *state.Store
+
+func TestMain(m *testing.M) {
+	var err error
+	if store, err = state.Open(nil); err != nil {
+		panic(err)
+	}
+	cache.PageSize = pageSize
+	os.Exit(m.Run())
+}
+
+// program is a call, and the handle that it needs.
+type program struct {
+	name   string
+	handle state.Handle
+	run    func(w *world, t *thread)
+}
+
+var (
+	reader       = state.Handle{Flags: unix.O_RDONLY}
+	writer       = state.Handle{Flags: unix.O_WRONLY}
+	directWriter = state.Handle{Flags: unix.O_WRONLY, Direct: true}
+	noHandle     = state.Handle{Flags: unix.O_RDONLY, Direct: true}
+)
 
 // The calls on this mount.
 var (
-	read = &program{"read", func(t *thread) { t.update(true); t.copyOut(0) }}
-	stat = &program{"stat", func(t *thread) { t.update(false) }}
+	read = &program{"read", reader, func(w *world, t *thread) { w.update(t, true); w.copyOut(t, 0) }}
+	stat = &program{"stat", noHandle, func(w *world, t *thread) { w.update(t, false) }}
 	// The kernel asks for nothing before a read that ends inside its size, nor before sendfile.
-	readInside = &program{"readInside", func(t *thread) { t.copyOut(0) }}
-	statSend   = &program{"statSend", func(t *thread) { t.update(false); t.copyOut(pageSize) }}
-	open       = &program{"open", func(t *thread) {
-		t.update(false)
-		t.step("checks the mode, and maps", func(w *world, v *vars) {
-			w.check(w.kernel.mode >= v.oldMode, oldMode)
-			w.check(w.kernel.size >= v.least, wrongSize)
-		})
+	readInside = &program{"readInside", reader, func(w *world, t *thread) { w.copyOut(t, 0) }}
+	statSend   = &program{"statSend", reader, func(w *world, t *thread) { w.update(t, false); w.copyOut(t, pageSize) }}
+	open       = &program{"open", reader, func(w *world, t *thread) {
+		w.update(t, false)
+		t.step("checks the mode, and maps")
+		w.check(w.kernel.mode >= t.oldMode, oldMode)
+		w.check(w.kernel.size >= t.least, wrongSize)
 	}}
-	seekEnd = &program{"seekEnd", func(t *thread) {
-		t.lockInode(func(*world, *vars) {})
-		t.update(true)
-		t.step("takes the size", func(w *world, v *vars) {
-			w.check(v.least <= w.kernel.size && w.kernel.size < v.most, wrongSize)
-			w.kernel.owner = 0
-		})
+	lock = &program{"lock", reader, func(w *world, t *thread) {
+		w.begin(t)
+		w.serveLock(t)
+		t.step("maps")
+		w.check(w.kernel.size >= t.least, wrongSize)
 	}}
-	appendCached = &program{"appendCached", func(t *thread) { t.write(atEnd) }}
-	appendDirect = &program{"appendDirect", (*thread).appendDirect}
-	rollBack     = &program{"rollBack", (*thread).rollBack}
-	pwrite       = &program{"pwrite", func(t *thread) { t.write(3) }}
-	truncate     = &program{"truncate", func(t *thread) { t.setattr(Truncate, cut) }}
-	touch        = &program{"touch", func(t *thread) { t.setattr(SetAttr, func(*world) {}) }}
-	store        = &program{"store", (*thread).store}
+	seekEnd = &program{"seekEnd", reader, func(w *world, t *thread) {
+		w.lockInode(t)
+		w.update(t, true)
+		t.step("takes the size")
+		w.check(t.least <= w.kernel.size && w.kernel.size <= t.most, wrongSize)
+		w.kernel.owner = nil
+	}}
+	appendCached = &program{"appendCached", writer, func(w *world, t *thread) { w.write(t, atEnd) }}
+	appendDirect = &program{"appendDirect", directWriter, func(w *world, t *thread) { w.writeDirect(t, atEnd) }}
+	pwriteDirect = &program{"pwriteDirect", directWriter, func(w *world, t *thread) { w.writeDirect(t, 3) }}
+	rollBack     = &program{"rollBack", directWriter, (*world).rollBack}
+	pwrite       = &program{"pwrite", writer, func(w *world, t *thread) { w.write(t, 3) }}
+	truncate     = &program{"truncate", noHandle, func(w *world, t *thread) { w.setattr(t, isize.Truncate) }}
+	touch        = &program{"touch", noHandle, func(w *world, t *thread) { w.setattr(t, isize.SetAttr) }}
+	mapped       = &program{"store", state.Handle{Flags: unix.O_RDWR}, (*world).store}
 )
+
+// Two calls that only some scenarios make.
+var (
+	// Overlayfs asks for attributes under the inode's lock, in any call that copies a file up.
+	copyUp = &program{"copyUp", noHandle, func(w *world, t *thread) {
+		t.disguised = true
+		w.lockInode(t)
+		w.update(t, false)
+		w.kernel.owner = nil
+	}}
+	// It removes another name of the file, in the mount's root.
+	unlink = &program{"unlink", noHandle, func(w *world, t *thread) {
+		w.kernel.rootBusy = true
+		w.lockInode(t)
+		w.kernel.owner, w.kernel.rootBusy = nil, false
+	}}
+)
+
+// cutTo is the size after a truncation.
+const cutTo = 1
 
 // The calls on other mounts.
 var (
-	otherAppend   = other("otherAppend", func(w *world, v *vars) { w.put(w.file.size, v.id+1) })
-	otherTruncate = other("otherTruncate", func(w *world, _ *vars) { cut(w) })
-	otherChmod    = other("otherChmod", func(w *world, _ *vars) { w.file.mode++ })
+	otherAppend   = other("otherAppend", func(w *world, t *thread) { w.put(w.file.size, t.value()) })
+	otherTruncate = other("otherTruncate", func(w *world, _ *thread) { w.resize(cutTo) })
+	otherChmod    = other("otherChmod", func(w *world, _ *thread) { w.file.mode++ })
 )
 
-func cut(w *world) { w.resize(1) }
-
-func other(name string, change func(w *world, v *vars)) *program {
-	return &program{name, func(t *thread) { t.elsewhere(change) }}
+func other(name string, change func(w *world, t *thread)) *program {
+	return &program{name, noHandle, func(w *world, t *thread) { w.elsewhere(t, func() { change(w, t) }) }}
 }
 
-var calls = []*program{
-	read, readInside, statSend, open, seekEnd, appendCached, appendDirect, pwrite, truncate, touch, store, rollBack,
-	otherAppend, otherTruncate, otherChmod,
+// calls are those that can be made on a host. A read around the page cache goes by nothing that the kernel keeps.
+func (h host) calls() []*program {
+	list := []*program{stat, open, lock, seekEnd, otherAppend, otherTruncate, otherChmod}
+	if !h.bypass {
+		list = append(list, read, readInside, statSend)
+	}
+	if !h.readOnly {
+		list = append(list, appendDirect, pwriteDirect, truncate, touch, mapped, rollBack)
+	}
+	if !h.bypass && !h.readOnly {
+		list = append(list, appendCached, pwrite)
+	}
+	return list
 }
 
 // origin is how the file is when the calls begin.
 type origin struct {
 	name         string
-	kernel, file int8 // sizes
+	kernel, file int64 // sizes
 	cached       bool
 }
 
@@ -76,205 +147,247 @@ var (
 
 type scenario struct {
 	origin
-	calls  []*program
-	holder guess
+	calls []*program
+	host  host
 }
 
-func from(o origin, calls ...*program) scenario { return scenario{o, calls, byProc} }
+func from(o origin, calls ...*program) scenario { return scenario{o, calls, asRoot} }
+
+func (s scenario) on(h host) scenario { return scenario{s.origin, s.calls, h} }
 
 func (s scenario) String() string {
 	for _, p := range s.calls {
 		s.name += "," + p.name
 	}
-	return s.name
+	return s.host.name + ":" + s.name
 }
 
 func (s scenario) has(one ...*program) bool {
 	return slices.ContainsFunc(one, func(p *program) bool { return slices.Contains(s.calls, p) })
 }
 
-func (s scenario) explore(without ...Step) *exploration { return explore(s.world(without...)) }
+var discard = slog.New(slog.DiscardHandler)
 
-// hidden is s with programs that /proc does not show.
-func (s scenario) hidden(holder guess) scenario { return scenario{s.origin, s.calls, holder} }
-
-func (s scenario) world(without ...Step) *world {
-	w := &world{kernel: kernel{size: s.kernel, valid: s.kernel == s.file}, mount: mount{state: Unknown(), holder: s.holder}}
+// world returns one in which the calls are about to begin.
+func (s scenario) world(seed, run uint64) *world {
+	w := &world{host: s.host, mount: cache.NewInvalidator(), sending: map[*notify.Sender]*thread{}}
+	w.random = rand.New(rand.NewPCG(seed, run))
+	w.kernel = kernel{size: s.kernel, valid: true, pages: [pages]page{newPage(), newPage()}}
 	for i := range s.file {
 		w.put(i, 1)
 	}
+	w.mount.Inodes.Host, w.mount.Inodes.Store = w, store
+	w.mount.Attach(w.tell, func() inode.Ino { return inode.Root }, discard)
+	w.inode = w.mount.Inodes.Open(ino)
+	opening := cache.Opening{Attr: &inode.Attr{Size: uint64(s.kernel)}}
+	w.inode.Add(new(reader), &opening)
 	if w.file.done = s.file; s.cached {
-		w.kernel.pages[0] = page{bytes: [pageSize]uint8(w.file.bytes[:]), uptodate: true}
+		*w.page(0).bytes, w.page(0).uptodate = [pageSize]uint8(w.file.bytes[:]), true
+	} else {
+		w.mount.Inodes.Uncached(w.inode)
 	}
-	state := &w.mount.state
-	state.Open(Attr{Size: int64(s.kernel)}, false, false)
-	state.disturbed = s.kernel != s.file
-	state.Writers, state.Mappable = pick(s.has(appendCached, pwrite, store), 1, 0), pick(s.has(store), 1, 0)
-	state.Direct = pick(s.has(appendDirect, rollBack), 1, 0)
-	for _, step := range without {
-		w.mount.without |= 1 << step
+	if s.kernel != s.file {
+		w.start("revocation", func(*thread) { w.mount.Data(ino) })
+		w.run(false)
+		w.started, w.trace = 0, nil
 	}
-	for i, p := range s.calls {
-		w.threads[i] = vars{at: p.start(), id: uint8(i + 1)}
+	for _, p := range s.calls {
+		t := w.start(p.name, func(t *thread) { p.run(w, t) })
+		t.pid = pick(s.host.noCallers, 0, t.id)
+		opening.Thread = t.pid
+		h := p.handle
+		h.Direct = h.Direct || s.host.bypass
+		w.inode.Add(&h, &opening)
 	}
 	return w
 }
 
-// allowed are the two exceptions of the manual: see TestExceptions.
-func (s scenario) allowed() (all fault) {
-	if s.has(appendCached, pwrite) && (s.kernel > s.file || s.has(otherTruncate)) {
-		all |= interrupted
-	}
-	if s.has(store) && (s.kernel < s.file || s.has(appendCached, appendDirect, pwrite, otherAppend)) {
-		all |= zeros
+// allowed are the known faults of the manual, each of which TestKnownFaults shows.
+func (s scenario) allowed(stall bool) (all fault) {
+	var (
+		shrinks   = s.kernel > s.file || s.has(otherTruncate, truncate)
+		resized   = s.kernel != s.file || s.has(otherTruncate, otherAppend)
+		writes    = s.has(appendCached, pwrite)
+		extends   = writes || s.has(appendDirect, pwriteDirect)
+		grows     = s.kernel < s.file || extends || s.has(otherAppend)
+		lockless  = s.host.noCalls && resized // the mount may have to change the size beside the lock's holder
+		untracked = s.host.noCallers || s.host.noProc
+	)
+	for _, c := range []struct {
+		fault
+		when bool
+	}{
+		{interrupted, shrinks && (extends && resized || stall || lockless && s.has(truncate))},
+		{zeros, grows && (s.has(mapped) || untracked) && !s.host.bypass},
+		{zeros, lockless && !s.host.bypass && s.has(pwrite, truncate, touch)},
+		{wrongRecord, lockless && s.has(appendCached)},
+		{wrongStore, lockless && s.has(mapped)},
+		{oldMode, s.host.noCalls && stall && s.has(otherChmod) && (writes || s.has(truncate))},
+		{wrongSize, s.host.noHandles && s.has(unlink)},
+	} {
+		all |= pick(c.when, c.fault, 0)
 	}
 	return all
 }
 
-func (s scenario) verify(t *testing.T) int {
-	e := s.explore()
-	for f, steps := range e.faults {
-		if f&s.allowed() == 0 {
-			t.Errorf("%v:%v\n%s", s, f, strings.Join(steps, "\n"))
-		}
-	}
-	return len(e.seen)
+// tries runs scenarios in the orders that a seed gives. Every other run has stalls.
+type tries struct {
+	*testing.T
+	seed, runs uint64
 }
 
-// All pairs of calls, and the triples in which a reader meets a change by another mount.
+func seeded(t *testing.T, test func(t *tries)) {
+	for seed := range seeds.Of(t, 1) {
+		all := &tries{T: t, seed: seed}
+		test(all)
+		t.Log(all.runs, "runs")
+	}
+}
+
+// find returns a run with one of the faults, or nil.
+func (t *tries) find(s scenario, runs int, faults func(stall bool) fault) *world {
+	for range runs {
+		t.runs++
+		if w, stall := s.world(t.seed, t.runs), t.runs%2 == 0; w.verdict(stall)&faults(stall) != 0 {
+			return w
+		}
+	}
+	return nil
+}
+
+func (t *tries) verify(s scenario, runs int) {
+	runs *= *orders
+	if w := t.find(s, runs, func(stall bool) fault { return ^s.allowed(stall) }); w != nil {
+		t.Fatalf("%v:%v\n%v", s, w.faults, &w.schedule)
+	}
+}
+
+// All pairs and triples of calls, on each host.
 func TestInterleavings(t *testing.T) {
-	scenarios, states := 0, 0
-	for _, o := range origins {
-		for i, a := range calls {
-			for j, b := range calls[:i+1] {
-				scenarios, states = scenarios+1, states+from(o, a, b).verify(t)
-				for _, c := range calls[:j+1] {
-					if *allTriples || !testing.Short() && o == cached && c == read && i >= slices.Index(calls, otherAppend) {
-						scenarios, states = scenarios+1, states+from(o, a, b, c).verify(t)
+	for _, h := range hosts {
+		t.Run(h.name, func(t *testing.T) {
+			calls := h.calls()
+			seeded(t, func(t *tries) {
+				for _, o := range origins {
+					for i, a := range calls {
+						for j, b := range calls[:i+1] {
+							t.verify(from(o, a, b).on(h), pick(h == asRoot, 40, 10))
+							for _, c := range calls[:j+1] {
+								t.verify(from(o, a, b, c).on(h), pick(h == asRoot, 4, 1))
+							}
+						}
 					}
 				}
-			}
-		}
-	}
-	t.Log(scenarios, "scenarios,", states, "states")
-}
-
-// A mount that leaves out a step has the faults that users of 0.5.0 have met.
-func TestEachStepIsNeeded(t *testing.T) {
-	for name, c := range map[string]struct {
-		scenario
-		without []Step
-		fault
-	}{
-		"a log shipper gets zeros on one mount": {from(cached, read, appendDirect), []Step{Drain}, zeros},
-		"tail gets zeros beside a stat":         {from(cached, read, open, otherAppend), []Step{Drain}, zeros},
-		"a stat uncovers a write in work":       {from(grown, read, readInside, appendDirect).hidden(always), []Step{Drop}, zeros},
-		"a mapping faults after fstat":          {from(grown, open, otherChmod), []Step{raiseForStat}, wrongSize},
-		"zeros stay cached after a stat":        {from(grown, open, read, otherAppend), []Step{raiseForStat}, stalePage},
-		"cat gets zeros after a truncation":     {from(cold, read, otherTruncate), []Step{Lower}, zeros},
-		"SEEK_END goes by an old size":          {from(shortened, seekEnd, otherChmod), []Step{Revalidate}, wrongSize},
-		"tail shows a wrong line":               {from(grown, read, appendCached), []Step{Refresh}, wrongRecord},
-		"chmod has no effect beside a writer":   {from(cached, open, appendCached, otherChmod), []Step{Refresh}, oldMode},
-	} {
-		t.Run(name, func(t *testing.T) {
-			steps := c.explore(c.without...).faults[c.fault]
-			if t.Log(strings.Join(steps, "\n")); steps == nil {
-				t.Errorf("the model does not find%v", c.fault)
-			}
-			c.verify(t)
+			})
 		})
 	}
 }
 
-// Two faults remain, for handles that use the page cache. In each the kernel has gone wrong before the mount has a choice.
-func TestExceptions(t *testing.T) {
-	// A READ holds the last page of a shortened file, and an append waits for that page. Nothing lowers the size until the
-	// append is over: it holds the inode's lock, and has marked the size as unstable. So the READ fails, or shows zeros.
-	blocked := from(trimmed, readInside, appendCached)
-	if blocked.explore().faults[interrupted] == nil || blocked.explore(Lower).faults[zeros] == nil {
-		t.Error("a read beside an append to a shortened file is no exception any more")
-	}
-	// The kernel writes a mapped page back, and clears it past the size, just before an append raises that. The mount has
-	// answered the append, and hears of the write-back when the zeros can be read.
-	if from(cached, read, appendCached, store).explore().faults[zeros] == nil {
-		t.Error("a read beside the write-back of a growing file is no exception any more")
+// Each scenario needs one step or one time limit of the mount. The mutations size-* take them out.
+func TestScenarios(t *testing.T) {
+	for name, c := range map[string]struct {
+		scenario
+		runs int
+	}{
+		"DrainForWrite":      {from(cached, read, appendDirect), 1000},
+		"DrainForStat":       {from(cached, read, open, otherAppend), 5000},
+		"Drop":               {from(grown, read, readInside, appendDirect).on(oldUser), 5000},
+		"Raise":              {from(grown, open, otherChmod), 1000},
+		"Lower":              {from(cold, read, otherTruncate), 1000},
+		"Revalidate":         {from(shortened, seekEnd, otherChmod), 1000},
+		"RefreshSize":        {from(grown, read, appendCached), 3000},
+		"RefreshMode":        {from(cached, open, appendCached, otherChmod), 3000},
+		"ModeOnReadOnly":     {from(cached, open, otherChmod, otherAppend).on(readOnly), 3000},
+		"ModeBesideWrite":    {from(cached, open, otherChmod, appendDirect).on(asUser), 3000},
+		"SeekWithoutProc":    {from(shortened, seekEnd).on(noProc), 100},
+		"CopyUp":             {from(cached, copyUp, otherChmod), 200},
+		"RootLocked":         {from(shortened, seekEnd, unlink).on(asUser), 200},
+		"StalledWrite":       {from(trimmed, readInside, appendCached), 5000},
+		"SizeAfterTouch":     {from(cached, readInside, touch, otherTruncate).on(oldNoProc), 1000},
+		"BesideRefresh":      {from(shortened, readInside, open, otherAppend).on(oldUser), 5000},
+		"OutdatedRead":       {from(trimmed, readInside, touch, otherAppend), 5000},
+		"OutgrownClearing":   {from(trimmed, readInside, seekEnd, appendDirect).on(oldNoProc), 3000},
+		"WriteInsideTheEnd":  {from(shortened, stat, pwrite, otherTruncate).on(oldNoProc), 3000},
+		"ClearingBehindRead": {from(shortened, readInside, seekEnd), 3000},
+	} {
+		t.Run(name, func(t *testing.T) { seeded(t, func(t *tries) { t.verify(c.scenario, c.runs) }) })
 	}
 }
 
-// A stat whose caller is hidden changes the size without the inode's lock. The mount still knows a rollback.
-func TestRollbackOfHiddenCaller(t *testing.T) {
-	for _, o := range origins {
-		for _, third := range []*program{otherAppend, otherTruncate, appendDirect, touch} {
-			s := from(o, rollBack, stat, third)
-			if steps := s.hidden(always).explore().faults[wrongSize]; steps != nil {
-				t.Errorf("%v\n%s", s, strings.Join(steps, "\n"))
+// In each of these the kernel has gone wrong before the mount has a choice, or the mount cannot tell two situations apart.
+// With -v the test prints how it comes about.
+func TestKnownFaults(t *testing.T) {
+	for name, c := range map[string]struct {
+		scenario
+		fault
+	}{
+		// A READ holds the last page of a shortened file, and an append waits for that page. Nothing lowers the size until the
+		// append is over: it holds the inode's lock, and has marked the size as unstable. So the READ fails, or shows zeros.
+		"ReadBesideAppend": {from(trimmed, readInside, appendCached), interrupted},
+		// A holder of the lock that has merely stalled looks the same.
+		"ReadBesideStall": {from(cold, readInside, truncate), interrupted},
+		// The kernel writes a mapped page back, and clears it past the size, just before an append raises that. The mount has
+		// answered the append, and hears of the write-back when the zeros can be read.
+		"WriteBack": {from(cached, read, appendCached, mapped), zeros},
+		// The size must grow if there is no reader, and must not while one holds the dropped page. To fill the page in place
+		// does not help: fuse_notify_store raises the size before it copies.
+		"PreemptedReader": {from(cached, read, appendDirect).on(oldHidden), zeros},
+		// A read and SEEK_END send the same GETATTR. One must wait for the inode's lock, and the other holds it. So do stat
+		// and the check of permissions in setxattr. Any cached handle can begin to append, by fcntl.
+		"HiddenReadBesideAppend": {from(grown, read, appendCached).on(oldUser), wrongRecord},
+		"HiddenReadBesideHole":   {from(grown, read, pwrite, mapped).on(oldUser), wrongStore},
+		// Only the holder of the lock tells that a write has raised the size for good, and SEEK_END does not say that it is.
+		"ReadBesideSeek": {from(trimmed, readInside, appendDirect, seekEnd), interrupted},
+		// The holder of the root's lock may wait for the asker.
+		"RootLocked": {from(shortened, seekEnd, unlink).on(asUser), wrongSize},
+	} {
+		t.Run(name, func(t *testing.T) {
+			seeded(t, func(t *tries) {
+				w := t.find(c.scenario, 1e6, func(bool) fault { return c.fault })
+				if w == nil {
+					t.Fatalf("%v has no%v any more", c.scenario, c.fault)
+				}
+				t.Log("\n", &w.schedule)
+			})
+		})
+	}
+}
+
+// fuse_write_flags passes on no flag of the call but those for syncing. Without /proc, an append by RWF_APPEND looks like
+// a write at the kernel's size, and belongs elsewhere.
+func TestAppendByFlagLeavesNoTrace(t *testing.T) {
+	atOldEnd := &program{"pwrite", writer, func(w *world, t *thread) { w.write(t, grown.kernel) }}
+	a, b := from(grown, appendCached).world(1, 1), from(grown, atOldEnd).world(1, 1)
+	if a.verdict(false)|b.verdict(false) != 0 || a.kernel.size != b.kernel.size || a.file.size == b.file.size {
+		t.Errorf("the kernel has the sizes %d and %d, the file %d and %d", a.kernel.size, b.kernel.size, a.file.size, b.file.size)
+	}
+}
+
+// Refresh asks for another try if it was held up, and only then.
+func TestRefreshAgain(t *testing.T) {
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	for name, c := range map[string]struct {
+		host
+		ctx             context.Context
+		rootBusy, again bool
+	}{
+		"Refreshed":   {asRoot, ctx, false, false},
+		"Revalidated": {readOnly, ctx, false, false},
+		"Interrupted": {asRoot, ended, false, true},
+		"RootLocked":  {asUser, ctx, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var again bool
+			var mode uint32
+			w := from(cached, &program{"refresh", noHandle, func(w *world, t *thread) {
+				w.file.mode, w.kernel.rootBusy = 1, c.rootBusy
+				w.serve(t, "GETATTR", func(h *gofuse.InHeader) { again = w.mount.Refresh(c.ctx, w.load(), h) })
+				mode, w.kernel.rootBusy = w.kernel.mode, false
+			}}).on(c.host).world(1, 1)
+			if faults := w.verdict(false); faults != 0 || again != c.again || !again && mode != 1 {
+				t.Errorf("again is %v, the kernel's mode %d;%v\n%v", again, mode, faults, &w.schedule)
 			}
-		}
-	}
-}
-
-// advance runs the first thread alone, up to the step of this name or to its end.
-func (w *world) advance(to string) *vars {
-	v := &w.threads[0]
-	for v.at != nil && v.at.key.name != to {
-		v.at = v.at.after(v.at.act(w, v))
-	}
-	return v
-}
-
-// Three more exceptions hold where /proc does not show a call. In each, two situations give the mount the same requests,
-// and what is right in one is wrong in the other.
-func TestExceptionsOfHiddenCallers(t *testing.T) {
-	// fuse_write_flags passes on no flag of the call but those for syncing. A mount could only refuse both writes.
-	t.Run("RWF_APPEND", func(t *testing.T) {
-		atOldEnd := &program{"pwrite", func(t *thread) { t.write(grown.kernel) }}
-		a, b := from(grown, appendCached, pwrite).world(), from(grown, atOldEnd, pwrite).world()
-		if a.advance("mount: gets WRITE").pos != b.advance("mount: gets WRITE").pos || a.kernel != b.kernel || a.mount != b.mount {
-			t.Error("an append can be told from a write at the kernel's size")
-		}
-		if a.advance("").placed == b.advance("").placed {
-			t.Error("they belong in the same place")
-		}
-	})
-	// A read and SEEK_END send the same GETATTR. One must wait for the inode's lock, and the other holds it. So do stat
-	// and the check of permissions in setxattr. Any cached handle can begin to append, by fcntl.
-	t.Run("ReadBesideAppend", func(t *testing.T) {
-		if from(grown, read, appendCached).hidden(always).explore().faults[wrongRecord] == nil {
-			t.Error("a mount need not wait for the lock")
-		}
-		if from(grown, seekEnd, appendCached).hidden(never).explore().faults[deadlock] == nil {
-			t.Error("a mount can always wait for the lock")
-		}
-	})
-	// The size must grow if there is no reader, and must not while one holds the dropped page. To fill the page in place
-	// does not help: fuse_notify_store raises the size before it copies.
-	t.Run("PreemptedReader", func(t *testing.T) {
-		s := from(cached, read, open, otherAppend)
-		idle, reading := s.world(), s.world()
-		if reading.advance("copies up to the size").holds != cachedPage || idle.kernel != reading.kernel || idle.mount != reading.mount {
-			t.Error("a reader of a cached page leaves a trace")
-		}
-		if s.explore(Drain).faults[zeros] == nil {
-			t.Error("a mount need not wait for it")
-		}
-	})
-}
-
-// A size that was reported around a barrier may be the one that the next holder of the lock has read.
-func TestPassed(t *testing.T) {
-	var s State
-	s.Open(Attr{Size: 10}, false, false)
-	before := s
-	s.report(5)
-	s.reached(5)
-	if s.Pass(&before, false); s.Passed() != 0 {
-		t.Errorf("an overtaken barrier gives the bound %d", s.Passed())
-	}
-	before = s
-	if s.Pass(&before, false); s.Passed() != 5 {
-		t.Errorf("a barrier gives the bound %d, want 5", s.Passed())
-	}
-	if s.report(2); s.Passed() != 2 {
-		t.Errorf("the bound is %d after a size of 2", s.Passed())
+		})
 	}
 }

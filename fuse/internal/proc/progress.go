@@ -22,14 +22,15 @@ func OwnThread() uint32 {
 	return uint32(unix.Gettid())
 }
 
-// State is the letter of a thread's state, or 0 if it cannot be read.
+// State is the letter of a thread's state.
 type State byte
 
 // The states that matter.
 const (
-	Runnable State = 'R' // it runs, or waits for a processor
-	Blocked  State = 'D' // it waits for a lock of the kernel
-	Absent   State = 'X' // it has ended
+	Unreadable State = 0
+	Runnable   State = 'R' // it runs, or waits for a processor
+	Blocked    State = 'D' // it waits for a lock of the kernel
+	Absent     State = 'X' // it has ended
 )
 
 // StateOf returns that of a thread.
@@ -40,7 +41,7 @@ func StateOf(thread uint32) State {
 	} else if err != nil && errors.Is(unix.Kill(int(thread), 0), unix.ESRCH) {
 		return Absent
 	}
-	return 0
+	return Unreadable
 }
 
 // RunTime is how long a thread has run. The kernel updates it at each tick and switch.

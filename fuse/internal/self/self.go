@@ -107,9 +107,16 @@ func (f File) GetAttr() error {
 }
 
 // SetAttr makes the kernel send a SETATTR. It names the access time, which does no harm if a successor carries it out.
+//
+// Only the owner may do that, but anybody may call chown(2) without an owner. Before that the kernel removes the file's
+// capabilities, so the mount must tell this thread that there are none.
 func (f File) SetAttr() error {
 	times := []unix.Timespec{{Nsec: unix.UTIME_NOW}, {Nsec: unix.UTIME_OMIT}}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", f), times, 0)
+	err := unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", f), times, 0)
+	if err == unix.EPERM || err == unix.ENOENT { // the latter: there is no /proc
+		err = unix.Fchownat(int(f), "", -1, -1, unix.AT_EMPTY_PATH)
+	}
+	return err
 }
 
 // Close closes it.
