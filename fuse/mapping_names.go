@@ -57,7 +57,7 @@ func (f *fileSystem) sharesNames(ctx *transport.Request, dir inode.Ino) bool {
 		n = found.Attr
 		return j.May(found, inode.MayExec)
 	})
-	if err == nil {
+	if ctime, ok := f.mapping.searched.at(dir); err == nil && (!ok || ctime != n.Ctime) {
 		f.mapping.searched.add(&n)
 	}
 	return err == nil

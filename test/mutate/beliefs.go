@@ -13,7 +13,7 @@ var beliefMutations = []aimed{
 	{mutation{"belief-rename-mapped", "a rename overtakes stores into a mapping", "fuse/ops_names.go",
 		"	f.writeStoresByName(ctx, from)\n", ""}, onMounts("^TestNameFollowsMappedStores$")},
 	{mutation{"belief-name-applied", "a late answer undoes the expiry of a name", "fuse/internal/cache/dirs.go",
-		"		d.answers.await(host, ino)\n", ""}, named("./fuse/internal/cache", "TestNames")},
+		"		d.answers.await(host, ino, movedAt)\n", "		_ = movedAt\n"}, named("./fuse/internal/cache", "TestNames")},
 	{mutation{"belief-name-hidden", "a thread that /proc does not show gets names to cache", "fuse/internal/cache/dirs.go",
 		"return d.ended(ino, e, h) && d.inodes.Host.Shows(h.Pid)", "return d.ended(ino, e, h)"}, named("./fuse/internal/cache", "TestNames")},
 	{mutation{"belief-name-unknown", "a caller of which /proc tells nothing does not wait for an expiry", "fuse/internal/cache/dirs.go",

@@ -3,7 +3,6 @@ package cache
 import (
 	"maps"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -23,10 +22,7 @@ const (
 )
 
 // answers has each thread's last answer with a name that the kernel may cache.
-type answers struct {
-	moves  atomic.Uint64 // counts renames between directories, which take a dentry along
-	shards [dirShards]answerShard
-}
+type answers [dirShards]answerShard
 
 type answerShard struct {
 	mu    sync.Mutex
@@ -35,14 +31,14 @@ type answerShard struct {
 }
 
 type answer struct {
-	dir            inode.Ino // 0: any
-	request, moves uint64
-	at             time.Time
-	sent           bool
+	dir     inode.Ino // 0: any
+	request uint64
+	at      time.Time
+	sent    bool
 }
 
 func (t *answers) lock(thread uint32) *answerShard {
-	s := &t.shards[thread%dirShards]
+	s := &t[thread%dirShards]
 	s.mu.Lock()
 	return s
 }
@@ -57,7 +53,7 @@ func (t *answers) add(h *gofuse.InHeader, dir inode.Ino, now time.Time) {
 		maps.DeleteFunc(s.m, func(_ uint32, a answer) bool { return now.Sub(a.at) > applyLimit })
 		s.limit = max(sweepAt, 2*len(s.m))
 	}
-	s.m[h.Pid] = answer{dir: dir, request: h.Unique, moves: t.moves.Load(), at: now}
+	s.m[h.Pid] = answer{dir: dir, request: h.Unique, at: now}
 }
 
 // sent notes that the kernel has the answer to a request, and has woken its thread.
@@ -84,13 +80,13 @@ type applying struct {
 	ran     time.Duration // its processor time at the first look after the answer
 }
 
-// await returns when the answers so far with names in dir are applied.
-func (t *answers) await(host Host, dir inode.Ino) {
-	threads, moves := map[uint32]*applying{}, t.moves.Load()
+// await returns when the answers so far with names in dir are applied, and those about any directory up to movedAt.
+func (t *answers) await(host Host, dir inode.Ino, movedAt time.Time) {
+	threads := map[uint32]*applying{}
 	for i := range uint32(dirShards) {
 		s := t.lock(i)
 		for thread, a := range s.m {
-			if a.dir == dir || a.dir == 0 || a.moves != moves {
+			if a.dir == dir || a.dir == 0 || !a.at.After(movedAt) {
 				threads[thread] = &applying{request: a.request}
 			}
 		}
@@ -106,7 +102,7 @@ func (t *answers) await(host Host, dir inode.Ino) {
 	}
 }
 
-// applied looks at a thread. One that is blocked may wait for a page of the file that it has found, but also for a lock
+// applied looks at a thread. One that is blocked may wait for memory, but also for a lock
 // whose holder waits for the expiry: it is waited for only while the caller is patient.
 func (t *answers) applied(host Host, thread uint32, p *applying, patient bool) (done bool) {
 	a, ok := t.find(thread, p.request)
@@ -117,7 +113,7 @@ func (t *answers) applied(host Host, thread uint32, p *applying, patient bool) (
 		return false
 	}
 	switch host.State(thread) {
-	case 0:
+	case proc.Unreadable:
 	case proc.Blocked:
 		done = !patient
 	case proc.Runnable:

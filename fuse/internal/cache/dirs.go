@@ -62,6 +62,7 @@ type dirState struct {
 	hotUntil time.Time // entries are answered with TTL 0 until then, so that there is nothing to expire
 	crossed  bool      // and, however long it takes, until the requests are over that were in work at the last change
 	ttlUntil time.Time // entries answered before it became hot may be cached until then
+	movedAt  time.Time // of the last rename between it and another directory, which takes a dentry along
 
 	changed map[string]bool // the names that other mounts have changed meanwhile; if there are changedMost, any may be
 
@@ -108,7 +109,7 @@ func (d *Dirs) now() time.Time { return d.inodes.Host.Now() }
 
 func (s *dirShard) sweep(now time.Time) {
 	for ino, e := range s.m {
-		if e.changing+e.looking+e.settling+len(e.queue) == 0 && now.After(e.hotUntil) {
+		if e.changing+e.looking+e.settling+len(e.queue) == 0 && now.After(e.ttlUntil) && now.After(e.hotUntil) && now.Sub(e.movedAt) > applyLimit {
 			delete(s.m, ino)
 		}
 	}
@@ -162,10 +163,9 @@ func (d *Dirs) EndLook(ino inode.Ino, h *gofuse.InHeader) (cacheable bool) {
 func (d *Dirs) moved(from, to inode.Ino) {
 	for _, ino := range [...]inode.Ino{from, to} {
 		e, mu := d.lock(ino)
-		e.crossed = e.crossed || e.looking > 0
+		e.crossed, e.movedAt = e.crossed || e.looking > 0, d.now()
 		mu.Unlock()
 	}
-	d.answers.moves.Add(1)
 }
 
 // ended is for a request that no longer counts as in work. It says whether what that has found is surely up to date.
@@ -195,12 +195,17 @@ func (d *Dirs) changed(ino inode.Ino, names []string) (pending, settles bool) {
 	defer mu.Unlock()
 	now := d.now()
 	if settles = now.After(e.hotUntil); settles {
-		e.ttlUntil, e.changed = d.goneBy(now.Add(applyLimit)), map[string]bool{}
+		if now.After(e.ttlUntil) {
+			e.changed = map[string]bool{}
+		}
+		e.ttlUntil = d.goneBy(now.Add(applyLimit))
 	}
 	e.hotUntil = now.Add(inode.ContendedFor)
 	e.crossed = e.changing+e.looking > 0
-	for _, name := range names[:min(len(names), changedMost-len(e.changed))] {
-		e.changed[name] = true
+	for _, name := range names {
+		if len(e.changed) < changedMost {
+			e.changed[name] = true
+		}
 	}
 	if settles {
 		e.settling++
@@ -226,7 +231,10 @@ func (d *Dirs) expire(ino inode.Ino, settles bool, send func(name string)) {
 	var gone time.Time
 	host, timed := d.inodes.Host, d.Timed.Load()
 	if settles {
-		d.answers.await(host, ino)
+		e, mu := d.lock(ino)
+		movedAt := e.movedAt
+		mu.Unlock()
+		d.answers.await(host, ino, movedAt)
 		if gone = d.goneBy(d.now()); timed {
 			host.Sleep(gone.Sub(d.now()), nil)
 		}

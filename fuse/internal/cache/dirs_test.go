@@ -2,6 +2,7 @@ package cache
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +10,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -30,7 +32,7 @@ func TestDirsForgetWhatIsOver(t *testing.T) {
 			}
 			time.Sleep(applyLimit / 100)
 		}
-		if dirs, answers := len(d.shards[0].m), len(d.answers.shards[0].m); max(dirs, answers) > sweepAt {
+		if dirs, answers := len(d.shards[0].m), len(d.answers[0].m); max(dirs, answers) > sweepAt {
 			t.Errorf("a shard remembers %d directories and %d answers", dirs, answers)
 		}
 	})
@@ -111,12 +113,41 @@ func TestStarvedThreadIsWaitedFor(t *testing.T) {
 			d.EndLook(3, h)
 			d.Sent(h.Pid, h.Unique)
 			begin := time.Now()
-			d.answers.await(d.inodes.Host, 4)
+			d.moved(5, 6)
+			d.expire(4, true, nil)
 			elsewhere := time.Since(begin)
-			d.answers.await(d.inodes.Host, 3)
+			d.expire(3, true, nil)
 			if late := time.Since(begin) - want; elsewhere > 0 || late < 0 || late > longestPause {
 				t.Errorf("state %q: waited %v, and %v in another directory", state, time.Since(begin), elsewhere)
 			}
 		})
 	}
+}
+
+// A rename may hold the old dentry of any changed name, however many there are, and whatever has happened since.
+func TestDirsRememberChangedNames(t *testing.T) {
+	onDirs(t, func(t *testing.T, d *Dirs, h *gofuse.InHeader) {
+		change := func(dir inode.Ino, names ...string) {
+			_, settles := d.changed(dir, names)
+			d.expire(dir, settles, func(string) {})
+		}
+		many := make([]string, 2*changedMost)
+		for i := range many {
+			many[i] = strconv.Itoa(i)
+		}
+		change(2, many[0])
+		change(2, many...)
+		change(3, "a")
+		time.Sleep(2 * inode.ContendedFor)
+		for ino := range inode.Ino(10 * dirShards * sweepAt) {
+			d.BeginLook(10 + ino)
+			d.EndLook(10+ino, h)
+		}
+		change(3, "b")
+		for _, n := range []state.EntryName{{Dir: 2, Name: many[len(many)-1]}, {Dir: 3, Name: "a"}} {
+			if !d.outdated(n) {
+				t.Errorf("%v is forgotten", n)
+			}
+		}
+	})
 }

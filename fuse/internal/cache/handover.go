@@ -186,9 +186,7 @@ func (t *Inodes) Import(left *state.Handover) (lost []inode.Ino) {
 // Finish sends the notifications that an earlier process had begun, and drops the pages that may be outdated.
 func (n *Invalidator) Finish(h *state.Handover) {
 	for dir, names := range h.Names {
-		for _, name := range names {
-			n.Entry(dir, name)
-		}
+		n.Entry(dir, names...)
 	}
 	for _, ino := range h.Attrs {
 		n.Attr(ino)

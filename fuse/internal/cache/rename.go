@@ -49,10 +49,12 @@ func (r *Renaming) End(h *gofuse.InHeader, moved bool) {
 	toCool := fromCool
 	if r.to.Dir != r.from.Dir {
 		toCool = r.n.Dirs.endChange(r.to.Dir, h)
-		r.n.Dirs.moved(r.from.Dir, r.to.Dir)
 	}
 	if !moved {
 		return
+	}
+	if r.to.Dir != r.from.Dir {
+		r.n.Dirs.moved(r.from.Dir, r.to.Dir)
 	}
 	backed := fromBacked && toBacked
 	forth := r.n.Dirs.outdated(r.from) || (r.fromLent || fromLent) && !(backed && toCool)

@@ -37,8 +37,9 @@ func inNamespace(kind string, number uint64) bool {
 // Shows reports whether the number that a request has for its thread is one of /proc.
 func Shows(thread uint32) bool { return thread != 0 && isOwn() }
 
-// isOwn says whether /proc is that of this process's PID namespace, whose numbers the requests have.
+// isOwn says whether /proc is that of this process's PID namespace, whose numbers the requests have, and whether it
+// shows other users' processes: the option hidepid does not.
 var isOwn = sync.OnceValue(func() bool {
 	self, _ := os.Readlink("/proc/self")
-	return self == strconv.Itoa(os.Getpid())
+	return self == strconv.Itoa(os.Getpid()) && len(readOf(1, "status")) > 0
 })

@@ -51,19 +51,20 @@ func RunTime(thread uint32) (d time.Duration, known bool) {
 	return d, err == nil && d > 0
 }
 
-// unlockedCalls are, with lookingCalls, those that ask for the attributes of a file while they do not hold its lock.
-var unlockedCalls = []int64{
-	unix.SYS_READ, unix.SYS_PREAD64, unix.SYS_READV, unix.SYS_PREADV, unix.SYS_PREADV2,
-	unix.SYS_OPENAT, unix.SYS_OPENAT2, legacyOpen, unix.SYS_FLOCK, unix.SYS_FCNTL, unix.SYS_SENDFILE, unix.SYS_SPLICE,
-	unix.SYS_TRUNCATE, unix.SYS_LINKAT, unix.SYS_FGETXATTR, unix.SYS_INOTIFY_ADD_WATCH, unix.SYS_FANOTIFY_MARK,
-}
+// unlockedCalls ask for the attributes of a file while they do not hold its lock.
+var unlockedCalls = append([]int64{
+	unix.SYS_STATX, unix.SYS_FSTAT, unix.SYS_FACCESSAT, unix.SYS_FACCESSAT2, unix.SYS_READLINKAT, unix.SYS_STATFS, unix.SYS_CHDIR,
+	unix.SYS_GETXATTR, unix.SYS_LGETXATTR, unix.SYS_FGETXATTR, unix.SYS_LISTXATTR, unix.SYS_LLISTXATTR,
+	unix.SYS_READ, unix.SYS_PREAD64, unix.SYS_READV, unix.SYS_PREADV, unix.SYS_PREADV2, unix.SYS_SENDFILE, unix.SYS_SPLICE,
+	unix.SYS_OPENAT, unix.SYS_OPENAT2, unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_FLOCK, unix.SYS_FCNTL,
+	unix.SYS_TRUNCATE, unix.SYS_LINKAT, unix.SYS_INOTIFY_ADD_WATCH, unix.SYS_FANOTIFY_MARK,
+}, legacyCalls...)
 
 // HoldsNoFileLock says whether a thread that waits for a file's attributes does not hold the lock of that inode. It does
 // not see a copy-up by overlayfs, nor a kernel before 5.11 that clears suid or sgid.
 // For a read, it also holds for a thread that submits asynchronous I/O, or is one of io_uring's own.
 func HoldsNoFileLock(thread uint32, forRead bool) bool {
-	line := SyscallOf(thread)
-	nr, _, ok := ParseCall(line)
-	return looks(line) || ok && slices.Contains(unlockedCalls, nr) || forRead &&
+	nr, _, ok := ParseCall(SyscallOf(thread))
+	return ok && slices.Contains(unlockedCalls, nr) || forRead &&
 		(ok && (nr == unix.SYS_IO_SUBMIT || nr == unix.SYS_IO_URING_ENTER) || bytes.HasPrefix(readOf(thread, "comm"), []byte("iou-")))
 }

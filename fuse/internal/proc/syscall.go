@@ -4,7 +4,6 @@ package proc
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,15 +13,6 @@ import (
 
 // procPatience is how long the kernel may take to tell what a thread does.
 const procPatience = 2 * time.Second
-
-// lookingCalls are the system calls that follow names and never hold the lock
-// of a directory exclusively while they ask for its attributes, on every
-// architecture; see also legacyLookingCalls.
-var lookingCalls = []int64{
-	unix.SYS_STATX, unix.SYS_FSTAT, unix.SYS_FACCESSAT, unix.SYS_FACCESSAT2, unix.SYS_READLINKAT,
-	unix.SYS_GETXATTR, unix.SYS_LGETXATTR, unix.SYS_LISTXATTR, unix.SYS_LLISTXATTR,
-	unix.SYS_CHDIR, unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_STATFS,
-}
 
 // SyscallOf is the line of /proc/PID/syscall of a thread that waits for us; "": the kernel does not tell. It does so only
 // for a thread that sleeps, and on a busy machine one that has made a request may need a while to get that far.
@@ -67,20 +57,6 @@ func ParseCall(line string) (nr int64, args [6]uint64, ok bool) {
 		args[i], err = hexadecimal(words[1+i])
 	}
 	return nr, args, err == nil
-}
-
-// looks says whether such a line surely shows a system call that changes no directory.
-func looks(line string) bool {
-	switch nr, args, ok := ParseCall(line); {
-	case !ok:
-		return false
-	case nr == unix.SYS_OPENAT:
-		return args[2]&unix.O_CREAT == 0
-	case nr == legacyOpen:
-		return args[1]&unix.O_CREAT == 0
-	default:
-		return slices.Contains(lookingCalls, nr) || slices.Contains(legacyLookingCalls, nr)
-	}
 }
 
 func hexadecimal(s string) (uint64, error) {

@@ -62,7 +62,7 @@ func TestCallOf32BitProgram(t *testing.T) {
 		line, _ = os.ReadFile(fmt.Sprintf("/proc/%d/syscall", cmd.Process.Pid))
 		return bytes.HasPrefix(line, []byte("5 "))
 	})
-	if looks(string(line)) {
+	if _, _, ok := ParseCall(string(line)); ok {
 		t.Errorf("open(2) of a 32-bit program counts as another call: %s", line)
 	}
 }
