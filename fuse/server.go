@@ -156,11 +156,13 @@ func (s *Server) Connect(c *client.Client) {
 	s.fs.client, s.fs.nodes.Root = c, c.Root
 	if s.resumed != nil {
 		s.conn.Activate(s.resumed.connect)
+		go s.fs.notify.CacheOwnDir() // the root may be locked
 	} else {
 		s.fs.notify.Attach(s.channel.Tell, c.Root, s.log)
 		s.fs.gate.open(c.ReadOnly(), c.Rule() != nil)
 		s.refusePoll()
 		s.probeAbsent()
+		s.fs.notify.CacheOwnDir()
 	}
 	go s.fs.followSizes()
 	if c.Rule() != nil {

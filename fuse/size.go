@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"context"
+	"math"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -11,6 +12,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/isize"
+	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/inode"
 )
@@ -73,8 +75,16 @@ func (f *fileSystem) answerOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofu
 	return gofuse.OK
 }
 
-// lookupOwn answers the LOOKUP of such a call with its file. The kernel keeps neither the name nor the attributes.
+// lookupOwn answers the LOOKUPs of such a call: self.DirNode for good, and then its file. Of that the kernel keeps
+// neither the name nor the attributes.
 func (f *fileSystem) lookupOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofuse.InHeader, out *gofuse.EntryOut) gofuse.Status {
+	if h.NodeId != self.DirNode {
+		*out = gofuse.EntryOut{
+			NodeId: self.DirNode, Generation: abi.Generation, EntryValid: math.MaxInt32, AttrValid: math.MaxInt32,
+			Attr: gofuse.Attr{Mode: unix.S_IFDIR | unix.S_IXUSR, Nlink: 2, Owner: h.Owner},
+		}
+		return gofuse.OK
+	}
 	n, err := f.client.GetAttr(f.request(cancel, h), c.Ino)
 	if err != nil {
 		return abi.StatusOfInode(err)

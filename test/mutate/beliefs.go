@@ -42,6 +42,8 @@ var beliefMutations = []aimed{
 		"		f.catchUp(ctx, h.Ino, &in.InHeader)\n", ""}, onMounts("^TestTwoMounts$/LockSetsTheSize")},
 	{mutation{"belief-mode-beside-writer", "the kernel discards a new mode beside a writer", "fuse/internal/isize/isize.go",
 		"return s.Unchecked || ", "return true || "}, onMounts("^TestTwoMounts$/ModeBesideWriter")},
+	{mutation{"belief-root-locked", "a mount without handles needs the lock of its root", "fuse/server.go",
+		"		s.probeAbsent()\n		s.fs.notify.CacheOwnDir()\n", "		s.probeAbsent()\n"}, onMounts("^TestSizeBesideLockedRoot$")},
 	{mutation{"belief-async-read", "an asynchronous read raises the size over a cached append", "fuse/internal/cache/readers.go",
 		"	q.forRead = true\n", ""}, onMounts("^TestCallsBesideStalledAppend$")},
 	{mutation{"belief-stalled-append", "the size is raised over a cached append that takes long", "fuse/internal/cache/refresh.go",

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -91,6 +92,27 @@ func TestCallsBesideStalledAppend(t *testing.T) {
 	}
 }
 
+// A mount that cannot open its files by handle lowers a size while a call holds the lock of its root.
+func TestSizeBesideLockedRoot(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	here, source := c.MountWith(t, rig.MountOptions{Lacks: []uintptr{unix.CAP_DAC_READ_SEARCH}}), c.MountWith(t, rig.MountOptions{})
+	p := pair{here.Dir, c.Mount(t)}
+	write(t, filepath.Join(source.Dir, "record"), "record")
+	record, stalled := mapUnread(t, filepath.Join(source.Dir, "record"), 6), open(t, p.a+"/stalled", os.O_WRONLY|os.O_CREATE)
+	a, b := openBoth(t, p, "f")
+	putAt(t, a, 0, 100)
+	must(t, a.Sync())
+
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer source.Freeze()()
+	awaitSleep(t, &group, func() { _, _ = unix.Pwritev2(int(stalled.Fd()), [][]byte{record}, 0, 0) })
+	awaitSleep(t, &group, func() { _ = unix.Unlinkat(unix.AT_FDCWD, stalled.Name(), 0) })
+	must(t, b.Truncate(1))
+	must(t, unix.Flock(int(a.Fd()), unix.LOCK_SH))
+	want(t, "the kernel's size", kernelSize(t, a), 1)
+}
+
 // asyncReader makes a file and opens it. The result reads it by io_submit.
 func asyncReader(t *testing.T, path string) func() error {
 	write(t, path, "")
@@ -116,7 +138,7 @@ func mapUnread(t *testing.T, path string, size int) (data []byte) {
 	return data
 }
 
-// awaitSleep runs a read or write in the background, and returns when that has gone to sleep for good.
+// awaitSleep runs a read, write or unlink in the background, and returns when that has gone to sleep for good.
 func awaitSleep(t *testing.T, group *sync.WaitGroup, call func()) {
 	t.Helper()
 	thread := make(chan int)
@@ -135,7 +157,8 @@ func awaitSleep(t *testing.T, group *sync.WaitGroup, call func()) {
 	}
 	rig.Eventually(t, "the call stalls", func() bool {
 		number, _, _ := strings.Cut(read("syscall"), " ")
-		inCall, status := number == fmt.Sprint(unix.SYS_PREAD64) || number == fmt.Sprint(unix.SYS_PWRITEV2), read("status")
+		inCall := slices.Contains(strings.Fields(fmt.Sprint(unix.SYS_PREAD64, unix.SYS_PWRITEV2, unix.SYS_UNLINKAT)), number)
+		status := read("status")
 		_, switches, _ := strings.Cut(status, "voluntary_ctxt_switches")
 		time.Sleep(50 * time.Millisecond)
 		return over.Load() || inCall && strings.Contains(status, "State:\tD") && strings.HasSuffix(read("status"), switches)

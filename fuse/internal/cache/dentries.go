@@ -6,6 +6,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/self"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
@@ -44,6 +45,18 @@ func (n *Invalidator) RevalidateRoot(asker *gofuse.InHeader) {
 		if root, err := n.Inodes.Host.Open(gofuse.FUSE_ROOT_ID, false); err == nil {
 			_ = root.GetAttr()
 			root.Close()
+		}
+	})
+}
+
+// CacheOwnDir has the kernel cache self.DirNode, if the mount needs it.
+func (n *Invalidator) CacheOwnDir() {
+	if n.Inodes.Host.OpensHandles() {
+		return
+	}
+	n.onThread(&OwnCall{o: new(Inode)}, func(_, _ uint32) {
+		if dir, err := n.Inodes.Host.Open(self.DirNode, true); err == nil {
+			dir.Close()
 		}
 	})
 }

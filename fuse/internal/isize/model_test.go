@@ -338,7 +338,7 @@ func TestKnownFaults(t *testing.T) {
 		"HiddenReadBesideHole":   {from(grown, read, pwrite, mapped).on(oldUser), wrongStore},
 		// Only the holder of the lock tells that a write has raised the size for good, and SEEK_END does not say that it is.
 		"ReadBesideSeek": {from(trimmed, readInside, appendDirect, seekEnd), interrupted},
-		// The holder of the root's lock may wait for the asker.
+		// The kernel has evicted self.DirNode, and the holder of the root's lock may wait for the asker.
 		"RootLocked": {from(shortened, seekEnd, unlink).on(asUser), wrongSize},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -49,11 +50,14 @@ var OpensHandles = sync.OnceValue(func() bool {
 	return err == unix.ESTALE
 })
 
-// namePrefix begins the names by which Open finds a node. No file has one.
-var namePrefix = ".varve-" + rand.Text()
+// DirNode is the node of a hidden directory, in which Open finds the others by name. No program can lock it.
+const DirNode = math.MaxUint64 - 1
 
-// Open finds a node by its file handle, or else by a name in the root, which the mount must answer for this thread alone.
-// For a name the kernel may wait for the root's lock.
+// dirName is its name in the root. No file has that.
+var dirName = ".varve-" + rand.Text()
+
+// Open finds a node by its file handle, or else by name, which the mount must answer for this thread alone. Unless the
+// kernel has DirNode cached, it may wait for the root's lock.
 func (m Mount) Open(node uint64, byName bool) (File, error) {
 	top, err := unix.Open(m.Dir, unix.O_PATH|unix.O_CLOEXEC, 0) // that asks no other file system that is there, nor autofs
 	if err == nil && !m.has(top) {
@@ -65,7 +69,11 @@ func (m Mount) Open(node uint64, byName bool) (File, error) {
 	}
 	defer File(top).Close()
 	if byName {
-		fd, err := unix.Openat(top, fmt.Sprint(namePrefix, node), unix.O_PATH|unix.O_CLOEXEC, 0)
+		name := dirName
+		if node != DirNode {
+			name = fmt.Sprint(dirName, "/", node)
+		}
+		fd, err := unix.Openat(top, name, unix.O_PATH|unix.O_CLOEXEC, 0)
 		return File(fd), err
 	}
 	root, err := unix.Openat(top, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
