@@ -6,7 +6,7 @@ const (
 )
 
 func inModel(scenario string) [][]string {
-	return [][]string{{"./fuse/internal/isize", "-run", "^TestScenarios$/^" + scenario + "$"}}
+	return [][]string{{"./fuse/internal/isize", "-run", "^TestScenarios$/^" + scenario + "$", "-orders=30"}}
 }
 
 // sizeMutations leave out a step or a time limit by which a mount keeps the kernel's size and mode right.
@@ -25,7 +25,7 @@ var sizeMutations = []aimed{
 	{mutation{"size-refresh", "the size grows beside a writer that has read it", sizeSteps,
 		"(outdated || needsLock) && ", "(outdated || needsLock && false) && "}, inModel("RefreshSize")},
 	{mutation{"size-mode-raised", "a Raise makes the kernel discard the mode of a Revalidate", sizeSteps,
-		"(r.kind == Stat || r.kind == Revalidation) && !s", "r.kind == Stat && !s"}, inModel("ModeOnReadOnly")},
+		"(r.kind == Stat || r.kind == Revalidation) && !s", "r.kind == Stat && !s"}, onMounts("^TestSlowerModes$/read-only/NewMode")},
 	{mutation{"size-mode-attempts", "a few writes overtake all attempts to set the mode", sizeSteps,
 		"r.revalidations < AccessAttempts", "false"}, inModel("ModeBesideWrite")},
 	{mutation{"size-no-proc", "without /proc a caller waits for its own lock", sizeWaits,

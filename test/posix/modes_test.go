@@ -44,6 +44,7 @@ func TestSlowerModes(t *testing.T) {
 		t.Run(name+"/NewModeOfClosedFile", func(t *testing.T) { testNewModeOfClosedFile(t, p) })
 		t.Run(name+"/NewModeOfOpenFile", func(t *testing.T) { testNewModeOfOpenFile(t, p) })
 		if way.Options != "ro" {
+			t.Run(name+"/ModeBesideWriter", func(t *testing.T) { testModeBesideWriter(t, p) })
 			t.Run(name+"/RefreshKeepsRights", func(t *testing.T) { testRefreshKeepsRights(t, p) })
 			t.Run(name+"/TruncationAfterAppend", func(t *testing.T) { testTruncationAfterAppend(t, p) })
 		}

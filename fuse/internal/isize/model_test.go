@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -83,7 +84,7 @@ var (
 	mapped       = &program{"store", state.Handle{Flags: unix.O_RDWR}, (*world).store}
 )
 
-// Two calls that only some scenarios make.
+// Calls that only some scenarios make.
 var (
 	// Overlayfs asks for attributes under the inode's lock, in any call that copies a file up.
 	copyUp = &program{"copyUp", noHandle, func(w *world, t *thread) {
@@ -91,6 +92,13 @@ var (
 		w.lockInode(t)
 		w.update(t, false)
 		w.kernel.owner = nil
+	}}
+	// It changes nothing, and meanwhile the kernel takes no attributes.
+	slowWrite = &program{"slowWrite", directWriter, func(w *world, t *thread) {
+		w.lockInode(t)
+		w.kernel.unstable = true
+		w.sleep(20*time.Millisecond, nil)
+		w.endWrite(t, 0)
 	}}
 	// It removes another name of the file, in the mount's root.
 	unlink = &program{"unlink", noHandle, func(w *world, t *thread) {
@@ -291,14 +299,13 @@ func TestScenarios(t *testing.T) {
 	}{
 		"DrainForWrite":      {from(cached, read, appendDirect), 1000},
 		"DrainForStat":       {from(cached, read, open, otherAppend), 5000},
-		"Drop":               {from(grown, read, readInside, appendDirect).on(oldUser), 5000},
-		"Raise":              {from(grown, open, otherChmod), 1000},
+		"Drop":               {from(cached, lock, readInside, appendDirect).on(oldUser), 1000},
+		"Raise":              {from(grown, lock, otherAppend), 100},
 		"Lower":              {from(cold, read, otherTruncate), 1000},
-		"Revalidate":         {from(shortened, seekEnd, otherChmod), 1000},
+		"Revalidate":         {from(cached, seekEnd, appendDirect, otherTruncate).on(asUser), 200},
 		"RefreshSize":        {from(grown, read, appendCached), 3000},
 		"RefreshMode":        {from(cached, open, appendCached, otherChmod), 3000},
-		"ModeOnReadOnly":     {from(cached, open, otherChmod, otherAppend).on(readOnly), 3000},
-		"ModeBesideWrite":    {from(cached, open, otherChmod, appendDirect).on(asUser), 3000},
+		"ModeBesideWrite":    {from(cached, open, otherChmod, slowWrite).on(asUser), 200},
 		"SeekWithoutProc":    {from(shortened, seekEnd).on(noProc), 100},
 		"CopyUp":             {from(cached, copyUp, otherChmod), 200},
 		"RootLocked":         {from(shortened, seekEnd, unlink).on(asUser), 200},
