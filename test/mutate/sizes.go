@@ -6,7 +6,7 @@ const (
 )
 
 func inModel(scenario string) [][]string {
-	return [][]string{{"./fuse/internal/isize", "-run", "^TestScenarios$/^" + scenario + "$", "-orders=30"}}
+	return [][]string{{"./fuse/internal/isize", "-run", "^TestScenarios$/^" + scenario + "$", "--orders=30"}}
 }
 
 // sizeMutations leave out a step or a time limit by which a mount keeps the kernel's size and mode right.

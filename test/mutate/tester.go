@@ -90,7 +90,7 @@ func (t *tester) run(ctx context.Context, mutant string, tests []string) (*failu
 	}
 	c := exec.CommandContext(ctx, binary, "-test.failfast", "-test.timeout=5m")
 	for _, arg := range tests[1:] {
-		if flag, ok := strings.CutPrefix(arg, "-"); ok {
+		if flag, ok := strings.CutPrefix(arg, "-"); ok && flag[0] != '-' { // two dashes: a flag of the tests themselves
 			arg = "-test." + flag
 		}
 		c.Args = append(c.Args, arg)
