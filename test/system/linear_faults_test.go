@@ -46,7 +46,8 @@ func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, lo
 		return rule == "2*" || s.Chunks.Stripes != nil && s.Chunks.Stripes.Chunks > 0
 	}))
 	clone := func(path string) error {
-		_, err := (*lan.Host)(nil).RunFor(process.Patience, program, "clone", template, path)
+		on := filepath.Dir(filepath.Dir(path)) // a clone stays on its mount
+		_, err := (*lan.Host)(nil).RunFor(process.Patience, program, "clone", filepath.Join(on, "template"), path)
 		return err
 	}
 	mixes := []linear.Mix{{Parallel: true, Make: clone}, {Parallel: true, Truncations: true, Make: clone}}
