@@ -67,7 +67,7 @@ func (f *fileSystem) Negotiate(init []byte) error {
 	f.killsIDs = flags&gofuse.CAP_HANDLE_KILLPRIV_V2 == 0
 	f.mapsDirect = flags&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
 	timed := flags&gofuse.CAP_HAS_EXPIRE_ONLY == 0
-	if f.dirs.Timed.Store(timed); timed || !proc.SeesCallers() || !proc.SeesStacks() {
+	if f.dirs.Timed.Store(timed); timed || !proc.SeesCallers() {
 		f.dirs.Shorten(!timed && f.store.Mount.Root.Load() != 0)
 	}
 	return nil

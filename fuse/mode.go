@@ -22,7 +22,8 @@ var modes = []struct {
 	},
 	{
 		"hidden-callers", "/proc does not show it all programs",
-		"run it in the host's PID namespace with CAP_SYS_PTRACE", func() bool { return !proc.SeesCallers() },
+		"run it in the host's PID namespace with CAP_SYS_PTRACE, and let it read /proc/kallsyms and /proc/PID/stack",
+		func() bool { return !proc.SeesCallers() },
 	},
 }
 

@@ -81,7 +81,7 @@ func (f *fileSystem) lookupOwn(cancel <-chan struct{}, c *cache.OwnCall, h *gofu
 	if h.NodeId != self.DirNode {
 		*out = gofuse.EntryOut{
 			NodeId: self.DirNode, Generation: abi.Generation, EntryValid: math.MaxInt32, AttrValid: math.MaxInt32,
-			Attr: gofuse.Attr{Mode: unix.S_IFDIR | unix.S_IXUSR, Nlink: 2, Owner: h.Owner},
+			Attr: gofuse.Attr{Mode: unix.S_IFDIR | unix.S_IXUSR, Nlink: 2, Owner: *gofuse.CurrentOwner()},
 		}
 		return gofuse.OK
 	}

@@ -27,7 +27,7 @@ var sizeMutations = []aimed{
 	{mutation{"size-mode-raised", "a Raise makes the kernel discard the mode of a Revalidate", sizeSteps,
 		"(r.kind == Stat || r.kind == Revalidation) && !s", "r.kind == Stat && !s"}, onMounts("^TestSlowerModes$/read-only/NewMode")},
 	{mutation{"size-mode-attempts", "a few writes overtake all attempts to set the mode", sizeSteps,
-		"r.revalidations < AccessAttempts", "false"}, inModel("ModeBesideWrite")},
+		"!r.unreachable && ", "false && "}, inModel("ModeBesideWrite")},
 	{mutation{"size-no-proc", "without /proc a caller waits for its own lock", sizeWaits,
 		" || state == proc.Unreadable", ""}, inModel("SeekWithoutProc")},
 	{mutation{"size-copy-up", "overlayfs does so", sizeWaits, "&& n.mayAwaitItself(c, a)", "&& false"}, inModel("CopyUp")},

@@ -212,10 +212,19 @@ func (c *OwnCall) measure() isize.Attr {
 		return c.seen
 	}
 	if a, err := c.file.Cached(); err == nil {
+		if r := c.answered.Load(); r != nil {
+			a.UID, a.GID = proc.Unmask(a.UID, r.Access().UID), proc.Unmask(a.GID, r.Access().GID)
+		}
 		c.seen = a
 		c.o.size.Measured(a)
 	}
 	return c.seen
+}
+
+// taken reports whether the kernel has the mode and owner of the answer. The call must be over.
+func (c *OwnCall) taken() bool {
+	r := c.answered.Load()
+	return r == nil || c.seen.Access == r.Access()
 }
 
 // busy says whether it is neither over, nor waits for the lock of the inode or of a page.
@@ -246,7 +255,7 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 	}
 	for range isize.AccessAttempts {
 		c, err := n.revalidateFor(ctx, q)
-		if err != nil || c.err != nil || c.seen.Access == a.Access {
+		if err != nil || c.err != nil || c.taken() {
 			return err != nil || c.err == errRootLocked
 		}
 	}
@@ -293,6 +302,14 @@ func (o *Inode) lockedForUs() bool {
 	return o.size.Changing() || slices.ContainsFunc(o.calls, func(c *OwnCall) bool { return c.kind == isize.SetAttr && c.sealed.Load() })
 }
 
+// refreshing reports whether a Refresh is busy.
+func (o *Inode) refreshing() bool {
+	o.mu.Lock()
+	calls := slices.Clone(o.calls)
+	o.mu.Unlock()
+	return slices.ContainsFunc(calls, func(c *OwnCall) bool { return c.kind == isize.SetAttr && c.busy() })
+}
+
 // mayAwaitItself says whether the asker may hold the lock for which c waits, although /proc has said otherwise. No other
 // mount changes a file that overlayfs copies up, so the kernel has its size already.
 func (n *Invalidator) mayAwaitItself(c *OwnCall, a isize.Attr) bool {
@@ -332,7 +349,7 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 		if o.since(begin) > Patience && o.Size().Clearing() { // the Refresh may wait for that, and that for these pages
 			return true
 		}
-		if o.Size().Changing() || refresh.busy() {
+		if o.Size().Changing() || o.refreshing() {
 			progress = o.host.Now()
 		}
 		switch waited := o.since(progress); {

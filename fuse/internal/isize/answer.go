@@ -35,7 +35,7 @@ const (
 const Attempts = 3
 
 // AccessAttempts is how often it revalidates for a mode or owner. Each write overtakes a Revalidate, so beside a writer
-// the attempts must outlast the Refresh that waits for the lock. They end since the kernel may be unable to show an owner.
+// the attempts must outlast the Refresh that waits for the lock.
 const AccessAttempts = 250
 
 // Request is the state of one request.
@@ -48,6 +48,8 @@ type Request struct {
 	taken                  uint16 // a bit for each Step
 	ready                  bool   // the kernel has the attributes, or later ones
 	undone                 bool   // a SETATTR may lower the size after its Raise
+	unreachable            bool
+	access                 Access
 }
 
 // first says whether a step is yet to be taken, and notes that it is.
@@ -61,8 +63,11 @@ func (r *Request) first(step Step) bool {
 // Lower has done what it can.
 func (r *Request) Ready() { r.ready = true }
 
-// Unreachable notes that a Revalidate has failed, so that r needs no further one.
-func (r *Request) Unreachable() { r.revalidations = AccessAttempts }
+// Unreachable notes that a Revalidate has failed, so that r makes no more than Attempts.
+func (r *Request) Unreachable() { r.unreachable = true }
+
+// Access is that of the answer.
+func (r *Request) Access() Access { return r.access }
 
 // IsReady says whether it has.
 func (r *Request) IsReady() bool { return r.ready }
@@ -107,7 +112,10 @@ func (s *State) Attrs(r *Request, a Attr) Step {
 		return s.reload(r)
 	case stat && (outdated || needsLock) && r.first(Refresh):
 		return Refresh
-	case stat && (outdated && r.revalidations < Attempts || !s.checksBy(a) && r.revalidations < AccessAttempts):
+	case stat && (outdated && r.revalidations < Attempts || !s.checksBy(a) && !r.unreachable && r.revalidations < AccessAttempts):
+		if !r.first(Revalidate) && !s.checksBy(a) { // the kernel may have taken a later one
+			return s.reload(r)
+		}
 		r.revalidations++
 		return Revalidate
 	case a.Size > s.low:
@@ -147,7 +155,7 @@ func (s *State) mayLack(r *Request) bool {
 func (s *State) answer(r *Request, a Attr) Step {
 	resizes := a.Size < s.high || a.Size > s.low && !s.checksBy(a) // else a Raise precedes the answer
 	s.report(a.Size)
-	r.gen, s.high = s.gen, max(s.high, a.Size)
+	r.gen, r.access, s.high = s.gen, a.Access, max(s.high, a.Size)
 	if r.kind == Locked {
 		s.floor = max(s.floor, s.low)
 	}

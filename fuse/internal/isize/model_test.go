@@ -370,6 +370,16 @@ func TestAppendByFlagLeavesNoTrace(t *testing.T) {
 	}
 }
 
+// A mode that changes again while it is given to the kernel needs no further attempts.
+func TestModeChangesTwice(t *testing.T) {
+	for run := range uint64(500) {
+		w := from(cached, open, otherChmod, otherChmod).on(readOnly).world(1, run)
+		if faults := w.verdict(false); faults != 0 || w.now > 100*time.Millisecond {
+			t.Fatalf("it takes %v;%v\n%v", w.now, faults, &w.schedule)
+		}
+	}
+}
+
 // Refresh asks for another try if it was held up, and only then.
 func TestRefreshAgain(t *testing.T) {
 	ended, cancel := context.WithCancel(ctx)

@@ -14,15 +14,27 @@ const (
 	hostUsers = 0xeffffffd
 )
 
-// SeesCallers reports whether /proc tells this process the system call of every program on the host. If not, it may
-// still tell that of some. A request of a program outside the PID namespace names thread 0.
-var SeesCallers = sync.OnceValue(func() bool { return inNamespace("pid", hostPIDs) && Capable(unix.CAP_SYS_PTRACE) })
+// SeesCallers reports whether /proc tells this process the system call and the stack of every program on the host. If not,
+// it may still tell that of some. A request of a program outside the PID namespace names thread 0.
+var SeesCallers = sync.OnceValue(func() bool {
+	return inNamespace("pid", hostPIDs) && Capable(unix.CAP_SYS_PTRACE) && len(readOf(OwnThread(), "stack")) > 0 && namesWalks()
+})
 
 // Capable reports whether this process has a capability in the host's user namespace.
 func Capable(capability int) bool {
 	var caps [2]unix.CapUserData
 	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0])
 	return err == nil && caps[capability/32].Effective&(1<<(capability%32)) != 0 && inNamespace("user", hostUsers)
+}
+
+// Unmask returns the user or group that the kernel was told, if stat(2) has shown the stand-in for one that this process's
+// user namespace does not map. Otherwise it returns the shown one.
+func Unmask(shown, told uint32) uint32 {
+	const overflowID = 65534
+	if shown == overflowID && !inNamespace("user", hostUsers) {
+		return told
+	}
+	return shown
 }
 
 // inNamespace also holds for a kernel without such namespaces.

@@ -43,9 +43,6 @@ var namesWalks = sync.OnceValue(func() bool {
 	return false
 })
 
-// SeesStacks reports whether WalkOf can tell anything.
-func SeesStacks() bool { return len(readOf(OwnThread(), "stack")) > 0 }
-
 // WalkOf looks at a thread that waits for the mount.
 func WalkOf(thread uint32) Walk {
 	if !Shows(thread) || !namesWalks() || SyscallOf(thread) == "" { // only a thread that sleeps has a steady stack
