@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
@@ -93,6 +94,9 @@ type PageIO struct {
 	asker gofuse.InHeader // of a READ
 	fh    uint64          // likewise
 	size  isize.Request   // likewise
+
+	// Since when a READ lowers the size, and when the holder of the inode's lock last went on. A new fetch resets neither.
+	lowering, progress time.Time
 }
 
 // PageCached says whether the page cache may have something of this inode.

@@ -335,9 +335,12 @@ const lockPatience = 5 * time.Millisecond
 // the kernel takes no size. Without a Refresh nothing tells that an earlier call is over, and will not raise the size
 // again. Then it is enough if the kernel still has the smaller one after nearPatience.
 func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
-	o, fetched, begin := io.open, *io, io.open.host.Now()
+	o, fetched := io.open, *io
+	if io.lowering.IsZero() {
+		io.lowering, io.progress = o.host.Now(), o.host.Now()
+	}
 	refresh := n.startCall(o, isize.SetAttr, &io.asker, nil)
-	last, progress := refresh, begin
+	last := refresh
 	lowered := func() bool { return fetched.outdated() || o.Size().Lowered(&fetched.size, end) }
 	unreachable := func() bool { return last != refresh && last.running.Over() && last.err != nil }
 	o.poll(ctx, nil, forever, func() bool {
@@ -346,13 +349,13 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 		if lowered() || unreachable() || ctx.Err() != nil {
 			return true
 		}
-		if o.since(begin) > Patience && o.Size().Clearing() { // the Refresh may wait for that, and that for these pages
+		if o.since(io.lowering) > Patience && o.Size().Clearing() { // the Refresh may wait for that, and that for these pages
 			return true
 		}
 		if o.Size().Changing() || o.refreshing() {
-			progress = o.host.Now()
+			io.progress = o.host.Now()
 		}
-		switch waited := o.since(progress); {
+		switch waited := o.since(io.progress); {
 		case !refreshed && waited < lockPatience, last.busy():
 		case waited > nearPatience && (last != refresh || !needed):
 			return true

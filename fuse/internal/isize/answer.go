@@ -83,9 +83,13 @@ func (s *State) Ask(kind Kind, thread uint32) Request {
 	return Request{kind: kind, thread: thread, gen: s.gen}
 }
 
-// Reloading notes that r is loaded again.
+// Reloading notes that r is loaded again. A READ does not wait again: revocations could keep it from ever giving up.
 func (s *State) Reloading(r *Request) {
-	r.gen, r.taken, r.ready = s.gen, r.taken&(1<<Refresh), false
+	kept := uint16(1 << Refresh)
+	if r.kind == Read && s.outgrown {
+		kept |= 1 << Wait
+	}
+	r.gen, r.taken, r.ready = s.gen, r.taken&kept, false
 }
 
 func (s *State) reload(r *Request) Step {

@@ -47,7 +47,7 @@ var (
 	hosts = []host{asRoot, readOnly, hidden, noProc, asUser, oldHidden, oldNoProc, oldUser}
 )
 
-func (w *world) Now() time.Time                                   { return time.Time{}.Add(w.now) }
+func (w *world) Now() time.Time                                   { return time.Unix(0, 0).Add(w.now) }
 func (w *world) Sleep(d time.Duration, done <-chan struct{}) bool { return w.sleep(d, done) }
 func (w *world) OpensHandles() bool                               { return !w.noHandles }
 func (w *world) Shows(id uint32) bool                             { return id != 0 && !w.noProc }

@@ -370,6 +370,31 @@ func TestAppendByFlagLeavesNoTrace(t *testing.T) {
 	}
 }
 
+// A READ that is fetched again and again still ends the waits that may be deadlocks.
+func TestReadBesideRevocations(t *testing.T) {
+	var endless bool
+	revoker := &program{"revoker", noHandle, func(w *world, t *thread) {
+		reads := func(other *thread) bool { return other.name == readInside.name }
+		for ; !endless && slices.ContainsFunc(w.threads, reads); w.sleep(50*time.Millisecond, nil) {
+			w.elsewhere(t, func() {})
+			endless = w.now > 3*cache.Patience
+		}
+	}}
+	for _, s := range []scenario{
+		from(trimmed, readInside, seekEnd, appendDirect, revoker), from(trimmed, readInside, appendCached, revoker),
+		from(shortened, readInside, seekEnd, revoker), from(shortened, readInside, seekEnd, otherAppend, revoker),
+	} {
+		for run := range uint64(1000) {
+			w := s.world(1, run)
+			if faults := w.verdict(false) &^ s.allowed(false); faults != 0 || endless {
+				t.Errorf("%v takes %v;%v", s, w.now, faults)
+				endless = false
+				break
+			}
+		}
+	}
+}
+
 // A mode that changes again while it is given to the kernel needs no further attempts.
 func TestModeChangesTwice(t *testing.T) {
 	for run := range uint64(500) {
