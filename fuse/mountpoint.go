@@ -144,7 +144,7 @@ func detach(dir string) error {
 	if errors.Is(err, unix.EPERM) {
 		err = transport.HelperUnmount(dir, true)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, unix.EINVAL) { // it has just been unmounted
 		return fmt.Errorf("unmount %s: %w", dir, err)
 	}
 	return nil

@@ -2,9 +2,14 @@ package proc
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestParseCall(t *testing.T) {
@@ -65,5 +70,20 @@ func TestFate(t *testing.T) {
 	}
 	if got := FateOfThread(uint32(syscall.Gettid())); got != GoesOn {
 		t.Errorf("this thread: %d", got)
+	}
+}
+
+// In a PID namespace that has kept the /proc of its parent, the threads there have other numbers.
+func TestOwnThreads(t *testing.T) {
+	if thread := syscall.Gettid(); !slices.Contains(OwnThreads(), thread) {
+		t.Errorf("thread %d is not among %v", thread, OwnThreads())
+	}
+	if os.Getpid() == 1 || !Capable(unix.CAP_SYS_ADMIN) {
+		return
+	}
+	inside := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestOwnThreads$")
+	inside.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
+	if out, err := inside.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -2,12 +2,14 @@ package proc
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,6 +22,24 @@ func OwnThread() uint32 {
 		return uint32(n)
 	}
 	return uint32(unix.Gettid())
+}
+
+// OwnThreads lists those of this process by their numbers in its PID namespace, which need not be that of /proc.
+func OwnThreads() (threads []int) {
+	tasks, _ := os.ReadDir("/proc/self/task")
+	for _, task := range tasks {
+		number := task.Name()
+		if !isOwn() {
+			status, _ := os.ReadFile("/proc/self/task/" + number + "/status")
+			_, line, _ := strings.Cut(string(status), "\nNSpid:")
+			line, _, _ = strings.Cut(line, "\n")
+			number = cmp.Or(line[strings.LastIndexByte(line, '\t')+1:], number)
+		}
+		if thread, err := strconv.Atoi(number); err == nil {
+			threads = append(threads, thread)
+		}
+	}
+	return threads
 }
 
 // State is the letter of a thread's state.

@@ -3,12 +3,13 @@ package transport
 import (
 	"errors"
 	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/proc"
 
 	"github.com/varvefs/varve/fuse/internal/abi"
 )
@@ -58,11 +59,8 @@ func (p *Pause) Quiet() bool {
 func (p *Pause) wake() {
 	p.conn.loops[0].polling.wake()
 	_ = unix.SetNonblock(p.conn.fd, true) // else it never gets Quiet
-	threads, _ := os.ReadDir("/proc/self/task")
-	for _, e := range threads {
-		if thread, err := strconv.Atoi(e.Name()); err == nil {
-			_ = unix.Tgkill(os.Getpid(), thread, unix.SIGURG) // it may have ended
-		}
+	for _, thread := range proc.OwnThreads() {
+		_ = unix.Tgkill(os.Getpid(), thread, unix.SIGURG) // it may have ended
 	}
 }
 
