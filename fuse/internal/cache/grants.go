@@ -57,6 +57,7 @@ type Question struct {
 	o       *Inode // nil: it is not open
 	notices uint64
 	size    isize.Request
+	access  isize.Access  // that was last prepared
 	queued  *OwnCall      // a Refresh that was not awaited, since the asker might hold the inode's lock
 	pause   time.Duration // before the next Revalidate
 

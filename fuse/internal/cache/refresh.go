@@ -29,7 +29,7 @@ type OwnCall struct {
 	needless func() bool   // see Question
 	thread   atomic.Uint32 // in /proc
 	sealed   atomic.Bool   // it has the inode's lock, or needs none
-	answered atomic.Pointer[isize.Request]
+	answered atomic.Pointer[Question]
 	file     self.Opened   // nil: not open. Guarded by Inode.mu
 	seen     isize.Attr    // by the last measure; likewise
 	running  notify.Notice // done when the call has returned
@@ -89,7 +89,7 @@ func (c *OwnCall) seal() {
 }
 
 // Answered notes that Prepare has succeeded.
-func (c *OwnCall) Answered(q *Question) { c.answered.Store(&q.size) }
+func (c *OwnCall) Answered(q *Question) { c.answered.Store(q) }
 
 // startCall begins a call, or joins a Refresh that has not loaded anything yet.
 func (n *Invalidator) startCall(o *Inode, kind isize.Kind, asker *gofuse.InHeader, needless func() bool) *OwnCall {
@@ -199,7 +199,7 @@ func (n *Invalidator) revalidate(c *OwnCall, file self.Opened) error {
 		if after != before || o.Size().Outgrown() {
 			n.dropCached(context.Background(), o, WholeInode)
 		}
-		o.withoutRaise(func() { o.size.Revalidated(c.answered.Load()) })
+		o.withoutRaise(func() { o.size.Revalidated(&c.answered.Load().size) })
 	}
 	return err
 }
@@ -212,8 +212,8 @@ func (c *OwnCall) measure() isize.Attr {
 		return c.seen
 	}
 	if a, err := c.file.Cached(); err == nil {
-		if r := c.answered.Load(); r != nil {
-			a.UID, a.GID = proc.Unmask(a.UID, r.Access().UID), proc.Unmask(a.GID, r.Access().GID)
+		if q := c.answered.Load(); q != nil {
+			a.UID, a.GID = proc.Unmask(a.UID, q.access.UID), proc.Unmask(a.GID, q.access.GID)
 		}
 		c.seen = a
 		c.o.size.Measured(a)
@@ -223,8 +223,8 @@ func (c *OwnCall) measure() isize.Attr {
 
 // taken reports whether the kernel has the mode and owner of the answer. The call must be over.
 func (c *OwnCall) taken() bool {
-	r := c.answered.Load()
-	return r == nil || c.seen.Access == r.Access()
+	q := c.answered.Load()
+	return q == nil || c.seen.Access == q.access
 }
 
 // busy says whether it is neither over, nor waits for the lock of the inode or of a page.

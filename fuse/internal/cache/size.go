@@ -30,7 +30,7 @@ func (o *Inode) Size() *isize.State {
 // first, Prepare fails, and the kernel must not get the attributes.
 func (n *Invalidator) Prepare(ctx context.Context, q *Question, attr *inode.Attr) (fresh bool, err error) {
 	o, a := n.Inodes.Get(attr.Ino), attrOf(attr)
-	if o == nil {
+	if q.access = a.Access; o == nil {
 		return true, nil
 	}
 	if o != q.o { // it was opened meanwhile

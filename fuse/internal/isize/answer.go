@@ -49,7 +49,6 @@ type Request struct {
 	ready                  bool   // the kernel has the attributes, or later ones
 	undone                 bool   // a SETATTR may lower the size after its Raise
 	unreachable            bool
-	access                 Access
 }
 
 // first says whether a step is yet to be taken, and notes that it is.
@@ -65,9 +64,6 @@ func (r *Request) Ready() { r.ready = true }
 
 // Unreachable notes that a Revalidate has failed, so that r makes no more than Attempts.
 func (r *Request) Unreachable() { r.unreachable = true }
-
-// Access is that of the answer.
-func (r *Request) Access() Access { return r.access }
 
 // IsReady says whether it has.
 func (r *Request) IsReady() bool { return r.ready }
@@ -159,7 +155,7 @@ func (s *State) mayLack(r *Request) bool {
 func (s *State) answer(r *Request, a Attr) Step {
 	resizes := a.Size < s.high || a.Size > s.low && !s.checksBy(a) // else a Raise precedes the answer
 	s.report(a.Size)
-	r.gen, r.access, s.high = s.gen, a.Access, max(s.high, a.Size)
+	r.gen, s.high = s.gen, max(s.high, a.Size)
 	if r.kind == Locked {
 		s.floor = max(s.floor, s.low)
 	}

@@ -405,7 +405,7 @@ func TestModeChangesTwice(t *testing.T) {
 	}
 }
 
-// Refresh asks for another try if it was held up, and only then.
+// Refresh asks for another try if it was held up, and only then. Otherwise it is over at once.
 func TestRefreshAgain(t *testing.T) {
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
@@ -424,11 +424,13 @@ func TestRefreshAgain(t *testing.T) {
 			var mode uint32
 			w := from(cached, &program{"refresh", noHandle, func(w *world, t *thread) {
 				w.file.mode, w.kernel.rootBusy = 1, c.rootBusy
+				w.inode.Remove(&reader) // the file is closed
+				w.inode.Remove(&noHandle)
 				w.serve(t, "GETATTR", func(h *gofuse.InHeader) { again = w.mount.Refresh(c.ctx, w.load(), h) })
 				mode, w.kernel.rootBusy = w.kernel.mode, false
 			}}).on(c.host).world(1, 1)
-			if faults := w.verdict(false); faults != 0 || again != c.again || !again && mode != 1 {
-				t.Errorf("again is %v, the kernel's mode %d;%v\n%v", again, mode, faults, &w.schedule)
+			if faults := w.verdict(false); faults != 0 || again != c.again || !again && (mode != 1 || w.now > 10*time.Millisecond) {
+				t.Errorf("again is %v, the kernel's mode %d after %v;%v\n%v", again, mode, w.now, faults, &w.schedule)
 			}
 		})
 	}
