@@ -38,7 +38,7 @@ func HelperCommand(name string) *cobra.Command {
 		Args:    cobra.ExactArgs(2),
 	}
 	s := settings.Add(c)
-	c.Flags().StringVarP(&a.options, "options", "o", "", "mount options, separated by commas")
+	settings.AddMountOptions(c, "options", &a.options)
 	c.Flags().BoolVarP(&fake, "fake", "f", false, "check the arguments only")
 	c.Flags().BoolVarP(&sloppy, "sloppy", "s", false, "ignore unknown options")
 	c.Flags().BoolVarP(&ignored, "no-mtab", "n", false, "no effect")

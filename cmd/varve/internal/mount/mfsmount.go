@@ -36,7 +36,7 @@ func MfsmountCommand() *cobra.Command {
 	c.Flags().StringVarP(&host, "master", "H", "", "master's host, or a list of them (default: the masters of the configuration)")
 	c.Flags().StringVarP(&port, "port", "P", "", "master's port (default 9421)")
 	c.Flags().StringVarP(&sub, "subfolder", "S", "", "directory of the file system to mount (default /)")
-	c.Flags().StringVarP(&a.options, "option", "o", "", "mount options, separated by commas")
+	settings.AddMountOptions(c, "option", &a.options)
 	c.Flags().BoolVarP(&a.foreground, "foreground", "f", false, "stay in the foreground")
 	c.Flags().StringVar(&a.logFile, "log-file", "", "append messages to this file")
 	c.Flags().BoolP("version", "V", false, "show the version")

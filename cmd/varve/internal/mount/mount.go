@@ -62,7 +62,7 @@ func Command() *cobra.Command {
 	s := settings.Add(c, "mount")
 	c.Flags().StringVar(&a.keyFile, "key-file", "", "file with the cluster key (default: cluster.key-file of the configuration)")
 	c.Flags().StringVar(&sub, "path", "", "directory of the file system to mount (default: /, or that of the credential)")
-	c.Flags().StringVarP(&a.options, "option", "o", "", "mount options, separated by commas")
+	settings.AddMountOptions(c, "option", &a.options)
 	c.Flags().BoolVarP(&a.foreground, "foreground", "f", false, "stay in the foreground")
 	c.Flags().BoolVarP(&a.verbose, "verbose", "v", false, "say which mount options have no effect here, and why")
 	c.Flags().StringVar(&a.logFile, "log-file", "",

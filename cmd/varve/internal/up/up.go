@@ -62,7 +62,7 @@ func Command() *cobra.Command {
 	c.Flags().StringVar(&a.mount, "mount", "", "directory to mount on; made when it does not exist (empty: no mount)")
 	c.Flags().IntVar(&a.servers, "servers", 3, "number of chunkservers")
 	c.Flags().IntVar(&a.goal, "goal", 2, "copies of each chunk, set when the cluster is new")
-	c.Flags().StringVarP(&a.options, "option", "o", "", "mount options, separated by commas")
+	settings.AddMountOptions(c, "option", &a.options)
 	c.Flags().StringVar(&a.backend, "backend", "auto", "how disks are driven: auto, uring or posix")
 	c.Flags().StringVar(&a.sync, "sync", "fsync", "when a metadata change is acknowledged: fsync or quorum")
 	c.Flags().BoolVar(&a.ha, "ha", false, "run two masters and a metalogger instead of one master")
