@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -284,4 +285,23 @@ func TestRefusedCutOfDurableBytesLosesNothing(t *testing.T) {
 	_, err = f.ReadAt(bg, make([]byte, 3), 0)
 	noError(t, err)
 	noError(t, f.Sync(bg, false))
+}
+
+// A small file stays in the cache when its bytes become durable. That may happen while it is being truncated.
+func TestTruncationBesideSync(t *testing.T) {
+	a := startCluster(t, 1, false).connect(nil)
+	for i := range 100 {
+		f := create(t, a, fmt.Sprint("f", i))
+		write(t, f, []byte("old"), 0)
+		synced := make(chan error)
+		go func() { synced <- f.Sync(bg, false) }()
+		time.Sleep(time.Duration(i%20) * 20 * time.Microsecond)
+		truncate(t, a, f.n.ino, 0)
+		got := make([]byte, 3)
+		err := errors.Join(<-synced, f.Allocate(bg, 0, 0, 3))
+		_, readErr := f.ReadAt(bg, got, 0)
+		if err = errors.Join(err, readErr, f.Close()); err != nil || string(got) != "\x00\x00\x00" {
+			t.Fatalf("read %q: %v", got, err)
+		}
+	}
 }

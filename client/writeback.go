@@ -126,10 +126,10 @@ func (d *fileData) effect(e *writeback.Effect) {
 
 // keep puts the bytes of a whole small file into the cache when they have become
 // durable: it is often read soon after it was made, and takes as long to ask for as a big one.
-// n.mu is held.
+// During a truncation, which bars the file, they may be about to go. n.mu is held.
 func (d *fileData) keep(p []byte) {
 	n := d.n
-	if uint64(len(p)) != n.attr.Size || d.Covers(0, 0, uint32(len(p))) || n.dead || n.orphan {
+	if uint64(len(p)) != n.attr.Size || d.Covers(0, 0, uint32(len(p))) || n.dead || n.orphan || n.caps.Barred() {
 		return
 	}
 	n.c.reader.Keep(readFile{n}, p)
