@@ -145,7 +145,9 @@ func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uin
 			if m.Released {
 				p.rows = rows.Where(suitsRelease)
 			}
-			p.rows = p.rows.For(m.Limits)
+			if p.rows = p.rows.For(m.Limits); m.Hidden && s.Truncations { // its rollback may extend the file: see known faults
+				p.rows = p.rows.Without(calls.BadBuffer)
+			}
 			p.file = p.rows.File(filepath.Join(p.dir, "file"))
 			programs, err = append(programs, p), p.file.OpenAll()
 		}
