@@ -228,7 +228,6 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 		// Pages stay until the Notifier drops them, whatever mtime says.
 		ExplicitDataCacheControl: true,
 		ExtraCapabilities: gofuse.CAP_HANDLE_KILLPRIV_V2 | // no GETXATTR before each WRITE
-			gofuse.CAP_HANDLE_KILLPRIV | // before Linux 5.11: no mode from the kernel in a truncation or chown; see markKill
 			gofuse.CAP_DONT_MASK | // the umask yields to default ACLs
 			gofuse.CAP_SETXATTR_EXT | // setting an ACL may clear sgid
 			gofuse.CAP_READDIRPLUS_AUTO |

@@ -117,6 +117,12 @@ func (r *Conn) initialize() error {
 	if err = r.answer(b, false); err == nil {
 		m, agreed := r.store.Mount, abi.As[gofuse.InitOut](b.Out[abi.OutHeaderSize:max(b.m, abi.OutHeaderSize)])
 		copy(m.Init[:], b.Request())
+		// Before Linux 5.11 this keeps the kernel from setting a mode in a truncation or chown. Later kernels do not get it,
+		// since a worker of 0.6.0 would refuse the mount.
+		if agreed.Flags&gofuse.CAP_HANDLE_KILLPRIV_V2 == 0 {
+			agreed.Flags |= abi.As[gofuse.InitIn](b.Request()).Flags & gofuse.CAP_HANDLE_KILLPRIV
+			(*gofuse.InitOut)(unsafe.Pointer(&b.Out[abi.OutHeaderSize])).Flags = agreed.Flags
+		}
 		m.Flags, m.Protocol, m.MaxWrite = agreed.Flags64(), agreed.Minor, agreed.MaxWrite
 		// A successor need not agree to what this adds.
 		fitSysctls(os.DirFS(sysctlDir), (*gofuse.InitOut)(unsafe.Pointer(&b.Out[abi.OutHeaderSize])), r.log)

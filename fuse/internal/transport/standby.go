@@ -52,7 +52,7 @@ func Agree(server *gofuse.ProtocolServer, m *state.Mount) error {
 	}
 	_, code := server.HandleRequest([][]byte{init[:min(int(h.Length), len(init))]}, [][]byte{out})
 	own := abi.As[gofuse.InitOut](out[abi.OutHeaderSize:])
-	if code != gofuse.OK || own.Flags64() != m.Flags || own.Minor < m.Protocol || own.MaxWrite < m.MaxWrite {
+	if code != gofuse.OK || own.Flags64() != m.Flags&^gofuse.CAP_HANDLE_KILLPRIV || own.Minor < m.Protocol || own.MaxWrite < m.MaxWrite {
 		return fmt.Errorf("the mount has agreed on FUSE 7.%d with flags %#x and writes of %d bytes, and this version "+
 			"has 7.%d, %#x and %d; unmount and mount again", m.Protocol, m.Flags, m.MaxWrite, own.Minor, own.Flags64(), own.MaxWrite)
 	}
