@@ -40,8 +40,8 @@ func TestMasterMemoryLimit(t *testing.T) {
 	room, files := freeInodes(), 0
 	for ; files <= 2*room; files++ {
 		err := os.WriteFile(name(files), []byte(name(files)), 0o644)
-		if errors.Is(err, unix.ENOSPC) && files < room/2 { // on a busy machine the leases of the last files take the room
-			c.until(time.Minute, "leases end", func() bool { err = os.WriteFile(name(files), []byte(name(files)), 0o644); return err == nil })
+		if errors.Is(err, unix.ENOSPC) && files < room/2 { // on a busy machine the room runs out early, and must come back
+			c.until(time.Minute, "there is room", func() bool { err = os.WriteFile(name(files), []byte(name(files)), 0o644); return err == nil })
 		} else if errors.Is(err, unix.ENOSPC) {
 			break
 		}

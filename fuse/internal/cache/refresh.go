@@ -332,8 +332,7 @@ func (n *Invalidator) raiseForRead(ctx context.Context, io *PageIO, end int64) e
 const lockPatience = 5 * time.Millisecond
 
 // lower is isize.Lower. It fails if a write that extends the file waits for a page of the READ: until that write is over,
-// the kernel takes no size. Without a Refresh nothing tells that an earlier call is over, and will not raise the size
-// again. Then it is enough if the kernel still has the smaller one after nearPatience.
+// the kernel takes no size. It also fails if the size is lowered, but an earlier write may yet raise it again.
 func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 	o, fetched := io.open, *io
 	if io.lowering.IsZero() {

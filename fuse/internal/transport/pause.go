@@ -9,9 +9,8 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/fuse/internal/proc"
-
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/proc"
 )
 
 var errPaused = errors.New("no requests are read")
