@@ -147,6 +147,7 @@ var readers = sync.Pool{New: func() any {
 
 func (r *reader) recycle() {
 	r.reset()
+	r.off, r.alone = 0, false
 	readers.Put(r)
 }
 
