@@ -164,6 +164,7 @@ func TestDeadWriterOnAMissingDisk(t *testing.T) {
 			m, servers := oneCopy(t, cfg)
 			a := newMount(t, m).keepAlive()
 			ino, loc := a.createAlone("f")
+			a.keepWriting()
 			noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
 			if newMaster {
 				kill(m)

@@ -370,6 +370,7 @@ func TestNotesThatCannotBeHad(t *testing.T) {
 	ino, loc := a.create("f")
 	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 2, Mtime: 20}}}, &wire.CommitReply{})
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: 70})
+	a.keepWriting()
 	for _, s := range servers {
 		s.die()
 	}
@@ -402,6 +403,7 @@ func TestEmptyingWhatCannotBeHad(t *testing.T) {
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: 70})
+	a.keepWriting()
 	for _, s := range servers {
 		s.die()
 	}
@@ -425,6 +427,7 @@ func TestEmptyingThatDoesNotHappen(t *testing.T) {
 	a, b, c := newMount(t, m), newMount(t, m), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
+	a.keepWriting()
 	for _, s := range servers {
 		s.die()
 	}
