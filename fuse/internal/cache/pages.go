@@ -95,8 +95,9 @@ type PageIO struct {
 	fh    uint64          // likewise
 	size  isize.Request   // likewise
 
-	// Since when a READ lowers the size, and when the holder of the inode's lock last went on. A new fetch resets neither.
-	lowering, progress time.Time
+	// How long a READ has been lowering the size, and how long of that the holder of the inode's lock has stood still.
+	// A new fetch neither resets them nor adds to them.
+	lowering, stalled time.Duration
 }
 
 // PageCached says whether the page cache may have something of this inode.

@@ -213,7 +213,7 @@ func (c *OwnCall) measure() isize.Attr {
 	}
 	if a, err := c.file.Cached(); err == nil {
 		if q := c.answered.Load(); q != nil {
-			a.UID, a.GID = proc.Unmask(a.UID, q.access.UID), proc.Unmask(a.GID, q.access.GID)
+			a.UID, a.GID = proc.UnmaskUser(a.UID, q.access.UID), proc.UnmaskGroup(a.GID, q.access.GID)
 		}
 		c.seen = a
 		c.o.size.Measured(a)
@@ -335,9 +335,7 @@ const lockPatience = 5 * time.Millisecond
 // the kernel takes no size. It also fails if the size is lowered, but an earlier write may yet raise it again.
 func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 	o, fetched := io.open, *io
-	if io.lowering.IsZero() {
-		io.lowering, io.progress = o.host.Now(), o.host.Now()
-	}
+	begin, progress := o.host.Now().Add(-io.lowering), o.host.Now().Add(-io.stalled)
 	refresh := n.startCall(o, isize.SetAttr, &io.asker, nil)
 	last := refresh
 	lowered := func() bool { return fetched.outdated() || o.Size().Lowered(&fetched.size, end) }
@@ -348,13 +346,13 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 		if lowered() || unreachable() || ctx.Err() != nil {
 			return true
 		}
-		if o.since(io.lowering) > Patience && o.Size().Clearing() { // the Refresh may wait for that, and that for these pages
+		if o.since(begin) > Patience && o.Size().Clearing() { // the Refresh may wait for that, and that for these pages
 			return true
 		}
 		if o.Size().Changing() || o.refreshing() {
-			io.progress = o.host.Now()
+			progress = o.host.Now()
 		}
-		switch waited := o.since(io.progress); {
+		switch waited := o.since(progress); {
 		case !refreshed && waited < lockPatience, last.busy():
 		case waited > nearPatience && (last != refresh || !needed):
 			return true
@@ -363,7 +361,7 @@ func (n *Invalidator) lower(ctx context.Context, io *PageIO, end int64) bool {
 		}
 		return false
 	})
-	if lowered() {
+	if io.lowering, io.stalled = o.since(begin), o.since(progress); lowered() {
 		return true
 	}
 	if io.size.Ready(); unreachable() { // what is left is the short READ, if none from past the end is answered before it

@@ -27,11 +27,19 @@ func Capable(capability int) bool {
 	return err == nil && caps[capability/32].Effective&(1<<(capability%32)) != 0 && inNamespace("user", hostUsers)
 }
 
-// Unmask returns the user or group that the kernel was told, if stat(2) has shown the stand-in for one that this process's
-// user namespace does not map. Otherwise it returns the shown one.
-func Unmask(shown, told uint32) uint32 {
+// UnmaskUser returns the user that the kernel was told, if this process's user namespace does not map it and stat(2) has
+// shown the overflow ID. Otherwise it returns the shown one.
+func UnmaskUser(shown, told uint32) uint32 { return unmask(shown, told, "/proc/self/uid_map") }
+
+// UnmaskGroup is UnmaskUser for a group.
+func UnmaskGroup(shown, told uint32) uint32 { return unmask(shown, told, "/proc/self/gid_map") }
+
+func unmask(shown, told uint32, mapFile string) uint32 {
 	const overflowID = 65534
-	if shown == overflowID && !inNamespace("user", hostUsers) {
+	if shown != overflowID {
+		return shown
+	}
+	if ids, err := os.ReadFile(mapFile); err == nil && !inMap(numbers(string(ids)), inner, told) {
 		return told
 	}
 	return shown

@@ -42,12 +42,15 @@ func CredsOf(thread uint32) (c Creds, ok bool) {
 
 // Maps reports whether the thread's user namespace has a user and a group. Capabilities count only for their inodes.
 func (c *Creds) Maps(uid, gid uint32) (user, group bool) {
-	return !c.nested || inMap(c.uids, uid), !c.nested || inMap(c.gids, gid)
+	return !c.nested || inMap(c.uids, outer, uid), !c.nested || inMap(c.gids, outer, gid)
 }
 
-func inMap(m []uint32, id uint32) bool {
+// The columns of uid_map and gid_map with the first ID of a range, inside the namespace and outside.
+const inner, outer = 0, 1
+
+func inMap(m []uint32, column int, id uint32) bool {
 	for ; len(m) >= 3; m = m[3:] {
-		if first, count := m[1], m[2]; id >= first && id-first < count {
+		if first, count := m[column], m[2]; id >= first && id-first < count {
 			return true
 		}
 	}

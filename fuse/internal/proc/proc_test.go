@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -85,5 +86,21 @@ func TestOwnThreads(t *testing.T) {
 	inside.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
 	if out, err := inside.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestUnmask(t *testing.T) {
+	ids := filepath.Join(t.TempDir(), "uid_map")
+	if err := os.WriteFile(ids, []byte("         0     100000       1000\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ shown, told, want uint32 }{
+		{65534, 1000, 1000}, {65534, 100001, 100001},
+		{65534, 999, 65534}, // the kernel has yet to take an owner that it would show
+		{7, 1000, 7},
+	} {
+		if got := unmask(c.shown, c.told, ids); got != c.want {
+			t.Errorf("%+v: %d", c, got)
+		}
 	}
 }
