@@ -3,6 +3,7 @@
 package procstatus
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -11,8 +12,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dying reports whether a process has exited or was killed, and still exists. While one of its threads waits in the
-// kernel, it keeps its descriptors and their locks.
+// Number returns the number that /proc has for a process of the caller's PID namespace. It is another one if /proc belongs
+// to an outer namespace. A process that does not exist has 0.
+func Number(pid int) int {
+	fd, err := unix.PidfdOpen(pid, 0)
+	if errors.Is(err, unix.ESRCH) {
+		return 0
+	} else if err != nil { // before Linux 5.3
+		return pid
+	}
+	defer unix.Close(fd)
+	info, _ := os.ReadFile(fmt.Sprint("/proc/self/fdinfo/", fd))
+	_, line, _ := strings.Cut(string(info), "\nPid:")
+	_, _ = fmt.Sscan(line, &pid) // without that line the number stays
+	return max(pid, 0)
+}
+
+// Dying reports whether the process with a Number has exited or was killed, and still exists. While one of its threads
+// waits in the kernel, it keeps its descriptors and their locks.
 func Dying(pid int) (bool, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

@@ -28,6 +28,7 @@ import (
 	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/procstatus"
 )
 
 // job is what a parent tells each of its workers, in JSON. So no edit of the configuration keeps a mount from coming
@@ -77,7 +78,7 @@ func pathForWorker(name string) (string, error) {
 	}
 	for _, own := range []string{"/dev/fd/", "/proc/self/fd/"} {
 		if rest, ok := strings.CutPrefix(name, own); ok {
-			return fmt.Sprintf("/proc/%d/fd/%s", os.Getpid(), rest), nil
+			return fmt.Sprintf("/proc/%d/fd/%s", procstatus.Number(os.Getpid()), rest), nil
 		}
 	}
 	return filepath.Abs(name)

@@ -75,7 +75,7 @@ func Command() *cobra.Command {
 		} else if reloads {
 			return reload(c.Context(), args, c.Root().Version)
 		}
-		a.configured = !c.Flags().Changed("option")
+		a.configured = !c.Flags().Changed("option") && !c.Flags().Changed("options")
 		if err := a.readArgs(args, "", "", sub); err != nil {
 			return err
 		}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/varvefs/varve/internal/procstatus"
 )
 
 // mount(8) gives a helper only the options that differ from the kernel's defaults: "nosuid" arrives, "suid" does not.
@@ -37,7 +39,7 @@ func (a *arguments) restoreDropped() error {
 
 // mountArguments are those of the parent process, if that is mount(8) and this process is root's.
 func mountArguments() []string {
-	parent := fmt.Sprintf("/proc/%d/", os.Getppid())
+	parent := fmt.Sprintf("/proc/%d/", procstatus.Number(os.Getppid()))
 	name, _ := os.ReadFile(parent + "comm")
 	line, err := os.ReadFile(parent + "cmdline")
 	if err != nil || string(name) != "mount\n" || os.Getuid() != 0 {

@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/mount"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/internal/procstatus"
 )
 
 // child is one process of a 'varve up'. Children stop in ascending order.
@@ -171,7 +172,7 @@ func waitFor(cmd *exec.Cmd, mount string) error {
 		case err := <-ended:
 			return err
 		case <-tick.C:
-			if !fuse.Ended(cmd.Process.Pid) {
+			if !fuse.Ended(procstatus.Number(cmd.Process.Pid)) {
 				continue
 			}
 			if err := fuse.CleanStale(mount); err != nil {

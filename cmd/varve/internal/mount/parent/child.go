@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/internal/procstatus"
 )
 
 // watchEvery is how often the parent looks whether a worker was killed. That need not close its socket: a thread may
@@ -26,6 +27,7 @@ const watchEvery = 500 * time.Millisecond
 // child is a worker as the parent sees it.
 type child struct {
 	process  *os.Process
+	inProc   int // its number in /proc
 	conn     *net.UnixConn
 	messages chan Message // closed when it is dead
 	exit     chan error
@@ -50,7 +52,7 @@ func start(program *os.File, env []string) (*child, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("the program cannot be run: %w", errors.Unwrap(err)), conn.Close())
 	}
-	c := &child{cmd.Process, conn, make(chan Message), make(chan error, 1)}
+	c := &child{cmd.Process, procstatus.Number(cmd.Process.Pid), conn, make(chan Message), make(chan error, 1)}
 	go func() { c.exit <- cmd.Wait() }()
 	go c.listen()
 	return c, nil
@@ -69,14 +71,14 @@ func (c *child) listen() {
 		case dead || !errors.Is(err, os.ErrDeadlineExceeded):
 			return
 		default:
-			dead = fuse.Ended(c.process.Pid)
+			dead = fuse.Ended(c.inProc)
 		}
 	}
 }
 
 // halt kills the worker, and returns when it runs no more code. Its exit takes longer, and may need its successor.
 func (c *child) halt() {
-	for c.process.Kill() == nil && runs(c.process.Pid) {
+	for c.process.Kill() == nil && runs(c.inProc) {
 		time.Sleep(time.Millisecond)
 	}
 	_ = c.conn.Close() // listen may have

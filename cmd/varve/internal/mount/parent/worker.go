@@ -7,6 +7,8 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+
+	"github.com/varvefs/varve/internal/procstatus"
 )
 
 const (
@@ -36,7 +38,7 @@ func NewWorker() (*Worker, error) {
 		return nil, fmt.Errorf("%s is set, but no mount has started this process: %w", workerEnv, err)
 	}
 	closeAll([]int{programFD})
-	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", os.Getppid())); err == nil { // for ps(1)
+	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", procstatus.Number(os.Getppid()))); err == nil { // for ps(1)
 		_ = os.WriteFile("/proc/self/comm", []byte(strings.TrimSpace(string(name))), 0)
 	}
 	orders, stops := make(chan Message, 1), make(chan os.Signal, 2)
