@@ -54,7 +54,7 @@ needs:
 
 # Pure packages, formats and simulations.
 QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
-           ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate ./fuse/internal/isize ./perf/figures \
+           ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/rig/seeds ./test/stress/mutate ./fuse/internal/isize ./perf/figures \
            $(addsuffix /...,$(filter-out %/mirror %/moosefs,$(wildcard ./internal/*))) \
            $(addprefix ./internal/mirror/,stream extract pull) $(addprefix ./internal/moosefs/,metadata refresh diff plan source verify)
 quick:
@@ -71,12 +71,12 @@ PARTS   ?= $(SOAK)
 MINUTES ?= 0
 soak:
 	$(if $(filter-out all $(SOAK) $(LONGER),$(or $(PARTS),none)),$(error PARTS must be 'all', or some of: $(SOAK) $(LONGER)))
-	@test/soak/soak.sh run '$(MINUTES)' $(patsubst all,$(SOAK) $(LONGER),$(PARTS))
+	@test/stress/soak/soak.sh run '$(MINUTES)' $(patsubst all,$(SOAK) $(LONGER),$(PARTS))
 
 # Says which parts have passed on which commit.
 .PHONY: soak-status
 soak-status:
-	@test/soak/soak.sh status $(SOAK) $(LONGER)
+	@test/stress/soak/soak.sh status $(SOAK) $(LONGER)
 
 part-tests: needs build
 	$(FULL) $(GOTEST) -vet=off -count=1 -timeout 1h $(ALL)
@@ -93,7 +93,7 @@ part-%:
 
 # The longest packages begin first. They mostly wait, so more of them run at once than a small machine has cores. No
 # result is cached: the tests in test/ build the binary, so Go cannot tell whether one still holds.
-ALL     := ./test/system ./segment ./master ./client ./test/ha ./test/posix ./test/page ./test/sim/data ./vip ./...
+ALL     := ./test/suites/system ./segment ./master ./client ./test/suites/ha ./test/suites/posix ./test/suites/page ./test/sim/data ./vip ./...
 test: needs build lint
 	$(MAKE) --no-print-directory -j2 test-packages test-csi test-racing
 
@@ -120,7 +120,7 @@ test-kubernetes: needs build
 # The driver and pods with a claim under a real kubelet, in qemu. csi-node-driver-registrar must be on the PATH, linked statically.
 .PHONY: test-kubelet
 test-kubelet: needs build
-	mkdir -p $(DIR)-kubelet && test/vm/node.sh $(DIR)-kubelet
+	mkdir -p $(DIR)-kubelet && test/suites/vm/node.sh $(DIR)-kubelet
 	cd csi && go mod download && VARVE_GUEST=$(DIR)-kubelet test/kubernetes.sh $(GOTEST) -vet=off -count=1 -timeout 1h -v -run '^TestKubelet$$' ./test
 
 test-race: needs build
@@ -152,18 +152,18 @@ sim:
 SIZE    ?= 100GiB
 CHUNKS  ?= 1000000
 scale:
-	VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS) $(GOTEST) -count=1 -timeout 0 -v ./test/scale
+	VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS) $(GOTEST) -count=1 -timeout 0 -v ./test/suites/scale
 
 # The same for a whole disk of 20 TB. No byte of payload is touched, so the store does not check the checksums of writes.
 scale-disk:
-	VARVE_SCALE_SIZE=18.5TB $(GOTEST) -tags giouring,varve_nopayload -count=1 -timeout 0 -v -run TestLargeFiles ./test/scale
+	VARVE_SCALE_SIZE=18.5TB $(GOTEST) -tags giouring,varve_nopayload -count=1 -timeout 0 -v -run TestLargeFiles ./test/suites/scale
 
 # Writes simulated disks of AGED over in four ways, and prints what that costs at each fill. LIVES=hdd/mixed chooses some;
 # VARVE_AGED_SEGMENT=64MiB gives the store the segments of releases up to 0.4.0.
 AGED    ?= 16GiB
 .PHONY: aged
 aged:
-	VARVE_AGED_SIZE=$(AGED) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLives$$/$(LIVES)' ./test/scale
+	VARVE_AGED_SIZE=$(AGED) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLives$$/$(LIVES)' ./test/suites/scale
 
 # Placement alone, with 1,000 chunkservers of 12 disks in 25 racks and PLACED chunks: they register, and a rack is lost
 # and repaired. Prints decisions a second, the longest call and memory. 100 million chunks need 3 GiB.
@@ -175,39 +175,39 @@ scale-placement:
 # store alone, and once the chunkserver of a cluster.
 ROUNDS  ?= 10
 migration: needs
-	$(FULL) VARVE_MIGRATIONS=$(ROUNDS) $(GOTEST) -count=1 -timeout 0 -run '^(TestMigration|TestUpgradeSpreadsCopies)$$' ./test/migrate ./test/system
+	$(FULL) VARVE_MIGRATIONS=$(ROUNDS) $(GOTEST) -count=1 -timeout 0 -run '^(TestMigration|TestUpgradeSpreadsCopies)$$' ./test/suites/migrate ./test/suites/system
 
 # Upgrades a cluster of each release under load, and uses and reloads its mounts. "make test" does so for the last one.
 .PHONY: upgrades
 upgrades: needs
-	$(FULL) $(GOTEST) -count=1 -p 1 -timeout 1h -run '^Test(Upgrade|UpgradeToClusterNetwork|SnapsWithReleasedMounts|Takeover.*)$$' ./test/ha ./test/system
+	$(FULL) $(GOTEST) -count=1 -p 1 -timeout 1h -run '^Test(Upgrade|UpgradeToClusterNetwork|SnapsWithReleasedMounts|Takeover.*)$$' ./test/suites/ha ./test/suites/system
 
 # Mounts on demand through autofs, whose package must be installed and whose kernel module must be loaded.
 .PHONY: test-autofs
 test-autofs: needs
-	VARVE_AUTOFS=1 $(GOTEST) -count=1 -v -run '^TestAutofs$$' ./test/system
+	VARVE_AUTOFS=1 $(GOTEST) -count=1 -v -run '^TestAutofs$$' ./test/suites/system
 
 # Fills small clusters, adds a chunkserver, and measures what rebalancing moves.
 test-balance: needs
-	$(FULL) VARVE_BALANCE=1 $(GOTEST) -count=1 -v -run '^TestRebalancing$$' ./test/system
+	$(FULL) VARVE_BALANCE=1 $(GOTEST) -count=1 -v -run '^TestRebalancing$$' ./test/suites/system
 
 # Fills three masters with files, each in a cgroup of MASTER_MIB; as root. They must refuse more and live through images,
 # a failover and a restart, and take files again after a purge. Prints their peaks of memory.
 MASTER_MIB ?= 1024
 .PHONY: full-masters
 full-masters: needs
-	VARVE_MASTER_MIB=$(MASTER_MIB) $(GOTEST) -count=1 -timeout 2h -v -run '^TestMastersInCgroups$$' ./test/system
+	VARVE_MASTER_MIB=$(MASTER_MIB) $(GOTEST) -count=1 -timeout 2h -v -run '^TestMastersInCgroups$$' ./test/suites/system
 
 # Compares the exports with those of a real MooseFS 3, whose packages must be installed. REWRITE=1 records its answers.
 test-exports: needs
-	VARVE_MOOSEFS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestExportsAsMooseFS$$' ./test/system
+	VARVE_MOOSEFS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestExportsAsMooseFS$$' ./test/suites/system
 
 # Moves a real MooseFS while it changes and the importer is killed; as root. It is the one that is installed, or the one
 # whose programs are in the directory MOOSEFS. RUN selects tests.
 .PHONY: test-import
 test-import: needs build
 	PATH=$(if $(MOOSEFS),$(abspath $(MOOSEFS)):)$$PATH VARVE_MOOSEFS=1 VARVE_PROGRAM=$(abspath $(BIN)) unshare --net --pid --mount-proc --kill-child sh -c \
-	  'ip link set lo up && ip address add 10.77.0.1/24 dev lo && $(GOTEST) -count=1 -timeout 0 -run "$(RUN)" ./test/moosefs'
+	  'ip link set lo up && ip address add 10.77.0.1/24 dev lo && $(GOTEST) -count=1 -timeout 0 -run "$(RUN)" ./test/suites/moosefs'
 
 # Serves mounts by S3 and SMB as the manual says, and uses them with real clients; as root. RUN selects tests. The
 # clients look for a cloud's services, so they get no network.
@@ -215,7 +215,7 @@ test-import: needs build
 test-gateways: build bin/versitygw
 	@SYSTEMD_OFFLINE=1 packaging/needs.sh fusermount3 ip curl openssl getfattr setfacl /usr/bin/aws rclone restic smbd smbclient
 	VARVE_GATEWAYS=1 AWS_EC2_METADATA_DISABLED=true VARVE_PROGRAM=$(abspath $(BIN)) unshare --net sh -c \
-	  'ip link set lo up && $(GOTEST) -count=1 -parallel 1 -timeout 30m -v -run "$(RUN)" ./test/gateways'
+	  'ip link set lo up && $(GOTEST) -count=1 -parallel 1 -timeout 30m -v -run "$(RUN)" ./test/suites/gateways'
 
 # Installs the packages on Debian hosts with systemd, by the commands of the manual. Under writers it then reboots them,
 # cuts their power, upgrades them from the last release, and goes back; as root, with 4 GiB of free memory. RUN selects
@@ -225,7 +225,7 @@ test-systemd:
 	@packaging/needs.sh ip git mkfs.ext4 mmdebstrap
 	rm -rf bin/packages && packaging/package.sh bin/packages '$(VERSION)' $$(go env GOHOSTARCH) >/dev/null
 	$(FULL) VARVE_PACKAGES=$(abspath bin/packages) $(GOTEST) -count=1 -timeout 1h -v -run '$(RUN)' \
-	  -exec 'unshare --pid --mount-proc --kill-child' ./test/systemd
+	  -exec 'unshare --pid --mount-proc --kill-child' ./test/suites/systemd
 
 # The S3 gateway, in the version that the manual names.
 bin/versitygw: docs/operating/s3.md
@@ -243,28 +243,28 @@ torture-all:
 # at a time: the tests must notice each. ONLY is a pattern for their names, such as ^ha- for failover.
 ONLY    ?=
 mutate:
-	go run ./test/mutate -only '$(ONLY)'
+	go run ./test/stress/mutate -only '$(ONLY)'
 
-# Every fault of test/ha on the six-machine plan, again and again.
+# Every fault of test/suites/ha on the six-machine plan, again and again.
 test-ha: needs build
-	$(FULL) VARVE_HA=$(HA) $(GOTEST) -count=1 -v -timeout 24h -run TestLong ./test/ha
+	$(FULL) VARVE_HA=$(HA) $(GOTEST) -count=1 -v -timeout 24h -run TestLong ./test/suites/ha
 
 # Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=5.10, 6.1 or 6.12 takes that
 # of Debian 11, 12 or 13. ARCH=arm64 runs fewer tests, with pages of 16 KiB. RUN=TestIO/Mmap, RUN=Torment or
-# RUN=TestLinearizable/quiet selects tests; test/vm/run.sh has more options. Runs at the same time need a DIR each.
+# RUN=TestLinearizable/quiet selects tests; test/suites/vm/run.sh has more options. Runs at the same time need a DIR each.
 test-vm: export GOARCH = $(or $(ARCH),amd64)
 test-vm:
 	mkdir -p $(DIR)-vm
 	$(MAKE) --no-print-directory build BIN=$(DIR)-vm/varve
-	$(GOTEST) -vet=off -c -o $(DIR)-vm/ ./test/posix ./test/vm ./test/restarts ./test/system
-	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o $(DIR)-vm/ ./test/torment
-	test/vm/run.sh $(DIR)-vm
+	$(GOTEST) -vet=off -c -o $(DIR)-vm/ ./test/suites/posix ./test/suites/vm ./test/suites/restarts ./test/suites/system
+	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o $(DIR)-vm/ ./test/stress/torment
+	test/suites/vm/run.sh $(DIR)-vm
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
 # or ON="DIR...", a directory or several mounts of one file system. CLASS='ec(4,2)' has the files coded, and
 # folded as soon as they rest. FAULTS=leader,snapshot,worker chooses what strikes.
 # FILLED=85 fills the disks to so many percent, and loses one every few minutes. ROWS and SKIP are regular expressions
-# that select rows of test/calls, such as ROWS='^append/aio'. ARGS=-ssd has hard disks with SSDs, and loses those;
+# that select rows of test/stress/calls, such as ROWS='^append/aio'. ARGS=-ssd has hard disks with SSDs, and loses those;
 # it also cuts the power of all servers at once, which FAULTS=power does alone. With -devices the SSDs are whole devices.
 # SETTINGS=root,read-only,own-pids,docker-caps,user says how the mounts run; by default in all these ways.
 # ARGS=-help lists further options.
@@ -272,7 +272,7 @@ TORMENT ?= 2h
 ON      ?=
 FAULTS  ?=
 torment: needs build
-	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' -full $(or $(FILLED),0) \
+	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/stress/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' -full $(or $(FILLED),0) \
 	  -rows '$(ROWS)' -skip '$(SKIP)' -settings '$(SETTINGS)' $(ARGS) $(ON)
 
 # The time SITE in the life of a site, as root: eight mounts with builds, logs, a database, shared checkpoints and
@@ -281,16 +281,16 @@ torment: needs build
 SITE    ?= 2h
 .PHONY: site
 site: needs build
-	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -site -for $(SITE) -log $(DIR)-site.log
+	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/stress/torment -site -for $(SITE) -log $(DIR)-site.log
 
 # Reloads and kills the workers of mounts every few seconds, for the time RESTARTS under torment, SQLite and other
 # programs, and once under the tests of two mounts. Prints the pauses.
 RESTARTS ?= 30m
 .PHONY: restarts
 restarts: needs build
-	VARVE_RESTARTS=$(RESTARTS) $(GOTEST) -count=1 -timeout 0 -v ./test/restarts
-	VARVE_RELOAD=$(abspath $(BIN)) $(GOTEST) -count=1 -run '^TestTwoMounts$$' ./test/posix
-	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/torment -for $(RESTARTS) -faults reload,worker
+	VARVE_RESTARTS=$(RESTARTS) $(GOTEST) -count=1 -timeout 0 -v ./test/suites/restarts
+	VARVE_RELOAD=$(abspath $(BIN)) $(GOTEST) -count=1 -run '^TestTwoMounts$$' ./test/suites/posix
+	$(GO) run -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) ./test/stress/torment -for $(RESTARTS) -faults reload,worker
 
 # Checks histories for linearizability, for the time LINEAR each: of four mounts, of names, of one mount, with
 # direct_io, with a mount of each release since 0.4.0, while leaders are killed, and with writers of one file under all
@@ -302,7 +302,7 @@ LINEAR  ?= 10m
 linear: needs build
 	$(FULL) VARVE_LINEAR=$(LINEAR) VARVE_ROWS='$(ROWS)' VARVE_SKIP_ROWS='$(SKIP)' VARVE_SETTINGS='$(SETTINGS)' \
 	  VARVE_TEST_ISOLATED=1 VARVE_PROGRAM=$(abspath $(BIN)) \
-	  $(GOTEST) -count=1 -timeout 0 -v -run '$(or $(RUN),TestLinearizable|TestTailBesideStat)' ./test/system
+	  $(GOTEST) -count=1 -timeout 0 -v -run '$(or $(RUN),TestLinearizable|TestTailBesideStat)' ./test/suites/system
 
 # Kills the leader beside SESSIONS sessions of the real client, each of which has listed FILES files, and has 100 open and
 # 10 locked. With the defaults it needs 16 GB and ten minutes. ARGS=--help lists further options.
@@ -317,32 +317,32 @@ bench-failover: build needs
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs
-	$(FULL) VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/system
+	$(FULL) VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/suites/system
 
 # Loses chunkservers under ec(4,2), with Go's source tree, a file of 4 GiB and PostgreSQL, which must be installed.
 stripes: needs
-	$(FULL) VARVE_STRIPES=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestErasureCoding' ./test/system
+	$(FULL) VARVE_STRIPES=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestErasureCoding' ./test/suites/system
 
 # Takes snapshots of PostgreSQL under pgbench and of two writing mounts while leaders are killed, and checks each one;
 # VARVE_ROUNDS says how many. Then it tries the manual's recipes for backups. PostgreSQL and restic must be installed.
 .PHONY: snap-readers
 snap-readers: needs
-	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/system
+	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/suites/system
 
 # Mirrors git, PostgreSQL under pgbench and a disk image over 50 ms, switches the first site off, and follows the manual
 # to the second site and back. PostgreSQL must be installed.
 .PHONY: two-sites
 two-sites: needs
-	$(FULL) VARVE_TWO_SITES=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestTwoSites' ./test/system
+	$(FULL) VARVE_TWO_SITES=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestTwoSites' ./test/suites/system
 
 # Changes the cluster key three times under load, on hosts with files of their own that fail meanwhile.
 rekey: needs
-	$(FULL) VARVE_REKEY=1 $(GOTEST) -count=1 -timeout 15m -v -run '^TestKeyChangeOnManyHosts$$' ./test/system
+	$(FULL) VARVE_REKEY=1 $(GOTEST) -count=1 -timeout 15m -v -run '^TestKeyChangeOnManyHosts$$' ./test/suites/system
 
 # Runs the tools as random users on random trees, against the ordinary commands on twins of them. A failure prints
 # how to replay it. VARVE_PROGRAM names another binary to test.
 twins: needs
-	VARVE_SEEDS=$(FROM)-$(TO) $(GOTEST) -count=1 -timeout 0 -run '^TestToolsAgainstCommands$$' ./test/system
+	VARVE_SEEDS=$(FROM)-$(TO) $(GOTEST) -count=1 -timeout 0 -run '^TestToolsAgainstCommands$$' ./test/suites/system
 
 # Tries the limits of docs/reference/limits.md across a failover and beside another tenant, and prints how long that has
 # waited. ROWS=locks tries some of them. It needs an idle machine with 4 GiB of free memory.
@@ -354,7 +354,7 @@ limits:
 # bench-hdd do the former for disks.
 .PHONY: fairness
 fairness: needs
-	VARVE_LATENCY=1 VARVE_FAIRNESS=1 $(GOTEST) -count=1 -timeout 20m -v ./test/fairness
+	VARVE_LATENCY=1 VARVE_FAIRNESS=1 $(GOTEST) -count=1 -timeout 20m -v ./test/suites/fairness
 
 # Runs every fuzz target for TIME each.
 fuzz:

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // attemptDelay is the head start of each master, as in RFC 8305. A host that is off does not even refuse.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/varvefs/varve/internal/account"
+	"github.com/varvefs/varve/internal/security/account"
 	"github.com/varvefs/varve/wire"
 )
 

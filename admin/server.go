@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/varvefs/varve/internal/routes"
+	"github.com/varvefs/varve/internal/net/routes"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

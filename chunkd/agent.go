@@ -10,9 +10,9 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/clock"
-	"github.com/varvefs/varve/internal/backoff"
 	"github.com/varvefs/varve/internal/chunkd/replica"
-	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/net/backoff"
+	"github.com/varvefs/varve/internal/net/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

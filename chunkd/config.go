@@ -12,10 +12,10 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/blockcache"
-	"github.com/varvefs/varve/internal/ssd"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/ssd"
+	"github.com/varvefs/varve/internal/chunkd/wal"
+	"github.com/varvefs/varve/internal/security/auth"
 
 	"github.com/varvefs/varve/link"
 )

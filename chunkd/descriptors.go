@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/wire"
 )
 

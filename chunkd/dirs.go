@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // dirEntry is one entry of Config.Dirs: marks, a path, and labels in brackets, as in "*/srv/a [fast A]".

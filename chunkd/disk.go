@@ -13,8 +13,8 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/chunkd/replica"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

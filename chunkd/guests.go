@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/chunkd/replica"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/varvefs/varve/internal/fair"
+	"github.com/varvefs/varve/internal/sched/fair"
 	"github.com/varvefs/varve/link"
 )
 

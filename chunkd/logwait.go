@@ -11,7 +11,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/chunkd/replica"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/daemon/datadir"
 )
 
 // mountPoints is the datadir.MountPoints of the disks. The list on the disks themselves (known.go) is of no use while

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/ssd"
-	"github.com/varvefs/varve/internal/ssd/ssdtest"
-	"github.com/varvefs/varve/internal/ssdcache"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/ssd"
+	"github.com/varvefs/varve/internal/chunkd/ssd/ssdtest"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 	"github.com/varvefs/varve/segment"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 var powerCutSeeds = flag.Int("power-cuts", 40, "seeds of TestPowerCuts")

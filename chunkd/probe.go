@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/chunkd/replica"
-	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/net/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/wire"

@@ -17,8 +17,8 @@ import (
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/ssd/ssdtest"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/ssd/ssdtest"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 	"github.com/varvefs/varve/segment"
 )
 

@@ -3,8 +3,8 @@ package chunkd
 import (
 	"fmt"
 
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/topology"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/data/topology"
 	"github.com/varvefs/varve/wire"
 )
 

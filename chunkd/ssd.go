@@ -11,8 +11,8 @@ import (
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
-	"github.com/varvefs/varve/internal/datadir"
-	"github.com/varvefs/varve/internal/ssd"
+	"github.com/varvefs/varve/internal/chunkd/ssd"
+	"github.com/varvefs/varve/internal/daemon/datadir"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/segment"
 )

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/blockcache"
-	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/internal/ssd"
-	"github.com/varvefs/varve/internal/ssd/ssdtest"
-	"github.com/varvefs/varve/internal/ssdcache"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/ssd"
+	"github.com/varvefs/varve/internal/chunkd/ssd/ssdtest"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/wal"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/wire"
 )
 

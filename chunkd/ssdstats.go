@@ -3,7 +3,7 @@ package chunkd
 import (
 	"fmt"
 
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/wire"
 )
 

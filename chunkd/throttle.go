@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/fair"
+	"github.com/varvefs/varve/internal/sched/fair"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )

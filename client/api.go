@@ -9,7 +9,7 @@ import (
 
 	"github.com/varvefs/varve/client/limits"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 )
 
 // Config says which cluster to join and how much memory to use for it.

@@ -6,8 +6,8 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/layout"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/mount/layout"
 )
 
 // bill is what of the account a file has, guarded by its node's mu.

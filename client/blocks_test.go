@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/mount/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -17,10 +17,10 @@ import (
 
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/test/rig/servers"
-	"github.com/varvefs/varve/test/tmpfs"
+	"github.com/varvefs/varve/test/rig/tmpfs"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/varvefs/varve/client/internal/saved"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/credential"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/credential"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

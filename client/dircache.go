@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/dircache"
+	"github.com/varvefs/varve/internal/mount/dircache"
 )
 
 // dirState is what a node has beyond the attributes if it is a directory. It is guarded by node.mu.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 )
 
 // Each optimisation works while all others are disabled, but for those that it needs, and not while it is itself.

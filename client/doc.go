@@ -35,7 +35,7 @@
 // Grants and revocations are noted in the order in which the master sent them. For each
 // revocation a goroutine then waits for the uses that have begun, sends and commits what was written under W,
 // makes the kernel forget, and answers. These sequences, and those of acquiring, committing, fsync and truncation, stand
-// in package internal/fileproto, which the simulation runs too; host.go and owner.go connect it.
+// in package internal/mount/fileproto, which the simulation runs too; host.go and owner.go connect it.
 //
 // What the kernel keeps is taken back through Notifier. The kernel may want a request
 // answered first that waits for a capability, and so for another mount, which may wait for our

@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

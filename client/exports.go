@@ -9,8 +9,8 @@ import (
 
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/session"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/exports"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -15,9 +15,9 @@ import (
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/ports"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/ports"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/wire"
 )
 

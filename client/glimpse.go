@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client/writeback"
-	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/net/health"
 	"github.com/varvefs/varve/wire"
 )
 

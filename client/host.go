@@ -6,7 +6,7 @@ import (
 
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/client/writeback"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/wire"
 )
 

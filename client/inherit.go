@@ -12,7 +12,7 @@ import (
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/client/meta"
-	"github.com/varvefs/varve/internal/bounded"
+	"github.com/varvefs/varve/internal/daemon/bounded"
 )
 
 // intentFile is the intent log of this process: shared memory, and the file that names it.

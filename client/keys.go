@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/status"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/bounded"
+	"github.com/varvefs/varve/internal/daemon/bounded"
 )
 
 // After the end of a mount no fsync of it can report a loss. So Close names the files in the log, and marks in

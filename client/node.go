@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 )
 
 // node is what the client knows of one inode. It stays in the table while it is

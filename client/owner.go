@@ -6,8 +6,8 @@ import (
 
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/wire"
 )
 

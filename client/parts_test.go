@@ -12,7 +12,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/chunkd"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/dircache"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/mount/dircache"
+	"github.com/varvefs/varve/internal/sched/optim"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/wire"
 )
 

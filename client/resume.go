@@ -11,7 +11,7 @@ import (
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/mount/reconnect"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

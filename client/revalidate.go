@@ -7,8 +7,8 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/dircache"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/mount/dircache"
+	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/varvefs/varve/internal/routes"
+	"github.com/varvefs/varve/internal/net/routes"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/permit"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 	"github.com/varvefs/varve/status"
 )
 

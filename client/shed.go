@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/dircache"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/mount/dircache"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

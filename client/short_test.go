@@ -17,9 +17,9 @@ import (
 	"github.com/varvefs/varve/client/limits"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/link"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/process"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/process"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 )
 
 // Syscall is the system call of which an append is a part: see WriteFlags.PartOf.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/dircache"
+	"github.com/varvefs/varve/internal/mount/dircache"
 )
 
 // table is the bounded set of nodes, in the order of their last use.

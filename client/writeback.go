@@ -9,8 +9,8 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
-	"github.com/varvefs/varve/internal/layout"
+	"github.com/varvefs/varve/internal/mount/fileproto"
+	"github.com/varvefs/varve/internal/mount/layout"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/statino"
+	"github.com/varvefs/varve/internal/mount/statino"
 	"github.com/varvefs/varve/wire"
 )
 

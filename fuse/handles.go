@@ -11,7 +11,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/state"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 	"github.com/varvefs/varve/status"
 )
 

@@ -25,8 +25,8 @@ import (
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/statino"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/internal/mount/statino"
+	"github.com/varvefs/varve/test/rig/latency"
 )
 
 // tree is a file system of one directory with files of zeros, for watching what

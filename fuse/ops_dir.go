@@ -10,7 +10,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/internal/security/permit"
 )
 
 // Offsets in a directory: 0 is the start, 1 lies behind ".", 2 behind "..", and

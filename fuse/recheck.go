@@ -16,8 +16,8 @@ import (
 	"github.com/varvefs/varve/fuse/internal/rights"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/permit"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

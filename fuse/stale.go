@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/fuse/internal/transport"
-	"github.com/varvefs/varve/internal/procstatus"
+	"github.com/varvefs/varve/internal/daemon/procstatus"
 )
 
 // A mount outlives its process in two ways. Mostly the kernel closes /dev/fuse

@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/fuse/internal/timeout"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 )
 
 // hangVariable makes TestCleanStaleHung the process that is to be killed.

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
 )
 
 // A question is random bytes and a tag, by which a node with two keys knows the asker's; the answer is the members as

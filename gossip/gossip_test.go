@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
-	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/rig/lan"
 )
 
 var testKey = []byte("0123456789abcdef0123456789abcdef")

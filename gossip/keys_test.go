@@ -3,7 +3,7 @@ package gossip
 import (
 	"testing"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // While a node has two keys both open its pool, its answers and its failure notices. A retired one opens none.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/hashicorp/memberlist"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // Config says who this node is and whom to look for.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
 )
 
 // An obituary is voter and term, 8 bytes each, sealed by AES-GCM with a key of

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
 )
 
 // goodbye is how long a node waits until others have heard that it leaves or changed.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

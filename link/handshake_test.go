@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 	"github.com/varvefs/varve/wire"
 )
 

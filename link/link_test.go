@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -1,6 +1,6 @@
 package link
 
-import "github.com/varvefs/varve/internal/auth"
+import "github.com/varvefs/varve/internal/security/auth"
 
 // PeerName is what the called side has called itself within TLS (Dial only).
 func (c *Conn) PeerName() string { return c.peerName }

@@ -23,9 +23,9 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/wire"
 )
 

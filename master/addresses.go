@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/varvefs/varve/internal/routes"
+	"github.com/varvefs/varve/internal/net/routes"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -1,7 +1,7 @@
 package master
 
 import (
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/master/internal/events"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/net/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/journal"

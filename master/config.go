@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/optim"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
+	"github.com/varvefs/varve/internal/sched/optim"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/memory"
 )

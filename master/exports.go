@@ -6,7 +6,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/exports"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"

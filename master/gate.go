@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/internal/watchdog"
+	"github.com/varvefs/varve/internal/daemon/checks"
+	"github.com/varvefs/varve/internal/daemon/watchdog"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"

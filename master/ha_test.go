@@ -24,7 +24,7 @@ import (
 	"github.com/varvefs/varve/master/metalog"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/rig/ports"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -1,7 +1,7 @@
 package master
 
 import (
-	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/net/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/wire"
 )
 

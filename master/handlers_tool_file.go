@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
-	"github.com/varvefs/varve/internal/statino"
+	"github.com/varvefs/varve/internal/mount/statino"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/inspect"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/inspect"
 	"github.com/varvefs/varve/master/internal/pipeline"

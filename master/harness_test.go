@@ -14,11 +14,11 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/tmpfs"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/tmpfs"
 	"github.com/varvefs/varve/wire"
 )
 

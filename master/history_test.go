@@ -10,8 +10,8 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/ports"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/exports"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -12,13 +12,13 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/exports"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/metalog"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/rig/ports"
 	"github.com/varvefs/varve/wire"
 )
 

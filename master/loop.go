@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/internal/digest"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"

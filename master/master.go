@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/internal/watchdog"
+	"github.com/varvefs/varve/internal/daemon/checks"
+	"github.com/varvefs/varve/internal/daemon/watchdog"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/relay"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

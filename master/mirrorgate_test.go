@@ -9,8 +9,8 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/daemon/checks"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

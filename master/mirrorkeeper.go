@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/daemon/checks"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/listing"
 	"github.com/varvefs/varve/master/internal/pipeline"

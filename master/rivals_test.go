@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/status"
 )

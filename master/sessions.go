@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/chunks"

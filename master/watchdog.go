@@ -1,8 +1,8 @@
 package master
 
 import (
-	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/internal/watchdog"
+	"github.com/varvefs/varve/internal/daemon/checks"
+	"github.com/varvefs/varve/internal/daemon/watchdog"
 )
 
 const loopPart = "its loop"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 )
 
 // onHosts runs n hosts in this process. Locks would not keep those apart.

@@ -18,7 +18,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/engine/posix"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/process"
 )
 
 // dirSum sums up all files of a directory.

@@ -13,7 +13,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // story is all that an index says, as text.

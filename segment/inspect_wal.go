@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 )
 
 // recordView is a record of a write-ahead log in the JSON form of InspectWAL.

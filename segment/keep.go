@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 )
 
 // wakeKeeper lets the keeper look for work. It does not block.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
 	"github.com/varvefs/varve/segment/internal/blobs"
 	"github.com/varvefs/varve/status"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/raw"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
 	"github.com/varvefs/varve/status"
 )
 

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // A packed extent takes what memory is planned with; this does not compile if it takes more.

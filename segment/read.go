@@ -9,7 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
 	"github.com/varvefs/varve/segment/internal/iosched"
 	"github.com/varvefs/varve/status"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
 	"github.com/varvefs/varve/segment/internal/iosched"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/blockcache"
-	"github.com/varvefs/varve/internal/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
 	"github.com/varvefs/varve/segment/internal/iosched"
 )
 

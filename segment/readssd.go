@@ -1,8 +1,8 @@
 package segment
 
 import (
-	"github.com/varvefs/varve/internal/blockcache"
-	"github.com/varvefs/varve/internal/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
 )
 
 // What the memory lacks, a hard disk's readers look for on the chunkserver's SSD. Such a read is a prefetch like any

@@ -9,7 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
 	"github.com/varvefs/varve/segment/internal/blobs"
 	"github.com/varvefs/varve/status"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/segment/internal/blobs"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // idle lets so many ticks pass without a caller.

@@ -15,8 +15,8 @@ import (
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/process"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/process"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // TestHostIsFull lets the host refuse writes for want of space, as one that copies on write

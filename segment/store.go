@@ -14,10 +14,10 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/blockcache"
-	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/internal/ssdcache"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/wal"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/segment/internal/fdcache"
 	"github.com/varvefs/varve/status"
 )

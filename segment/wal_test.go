@@ -11,7 +11,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 	"github.com/varvefs/varve/status"
 )
 

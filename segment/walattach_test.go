@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 )
 
 // TestLogIsAttachedBetweenWrites: the first record of a new log must have the entries that no caller has waited for.

@@ -13,8 +13,8 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/wal"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/internal/chunkd/wal"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // walWorld is a world on a hard disk with an SSD. The two lose their power together or apart.

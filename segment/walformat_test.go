@@ -10,7 +10,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 )
 
 func sampleRecord() (b []byte, entries []walEntry) {

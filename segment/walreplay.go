@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 	"github.com/varvefs/varve/status"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/wal"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 )
 
 // A hard disk with a write-ahead log on an SSD acknowledges the entries of its small head from there. Their frames stay in

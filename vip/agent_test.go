@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/test/lan"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/lan"
+	"github.com/varvefs/varve/test/rig/latency"
 )
 
 // holderVariable makes the test binary a process that holds the address for

@@ -2,7 +2,7 @@ package wire
 
 import (
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // RuleChange is a call of the master to a mount with a credential. Reply: Empty.

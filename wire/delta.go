@@ -3,7 +3,7 @@ package wire
 import (
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // ListDelta asks for some of the records that make one snapshot of a directory into another. The file of a record is

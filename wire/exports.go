@@ -3,7 +3,7 @@ package wire
 import (
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 // Enrol asks the leader to accept the key of the connection, which a mount has made up, as a credential with the rule

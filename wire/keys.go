@@ -2,7 +2,7 @@ package wire
 
 import (
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // KeyNews is a notice about the sender's auth.Keyring, which package link sends when that has changed, and reads. No

@@ -3,7 +3,7 @@ package wire
 import (
 	"testing"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // Tokens of both keys are good during a change, and those of a retired key are not.

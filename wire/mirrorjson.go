@@ -3,7 +3,7 @@ package wire
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // MirrorSettings say how a mirror pulls, and what it keeps. One that only takes streams has at most Keep.

@@ -2,7 +2,7 @@ package wire
 
 import (
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 )
 
 // Limits of what voters tell each other.

@@ -2,7 +2,7 @@ package wire
 
 import (
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // These messages hold a credential to its auth.Rates. All need the feature Release5.

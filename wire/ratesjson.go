@@ -4,7 +4,7 @@ import (
 	"iter"
 	"strconv"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // LeastByteRate is the lowest limit for reads or writes. One request takes ten seconds under it.

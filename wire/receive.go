@@ -3,7 +3,7 @@ package wire
 import (
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // MaxReceive bounds the records of a Receive.

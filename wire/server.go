@@ -3,7 +3,7 @@ package wire
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/status"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // SessionOpen begins or takes up a mount's session. After a lost connection the

@@ -2,7 +2,7 @@ package wire
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // Questions about the read-only snapshots of a directory. Each may be repeated if its answer is lost.

@@ -7,7 +7,7 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// The messages of this file need the feature Stripes. internal/stripe/FORMAT.md describes what parts hold.
+// The messages of this file need the feature Stripes. internal/data/stripe/FORMAT.md describes what parts hold.
 
 // PartVersion is the version of every part. A part is written once, under a number that is never used again, and
 // counts from the entry of the changelog that puts it into a stripe.

@@ -7,7 +7,7 @@ import (
 	"hash"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/status"
 )
 

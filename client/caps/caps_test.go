@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // world is a mount with one inode, its master, and all other mounts taken as one. They send each other

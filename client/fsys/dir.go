@@ -11,7 +11,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 )
 
 // ReadDir returns all entries of a directory, sorted by name. Their method Info works until ctx ends.

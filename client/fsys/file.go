@@ -15,7 +15,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 )
 
 // Stat describes a file. The method Sys of the result returns an [*inode.Attr], with the attributes as they are stored.

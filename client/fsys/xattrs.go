@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 )
 
 // GetXattr returns the value of an extended attribute, or fails with ENODATA.

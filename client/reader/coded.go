@@ -9,8 +9,8 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/readplan"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/readplan"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )

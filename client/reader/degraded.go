@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )

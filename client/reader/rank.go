@@ -7,7 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/servers"
-	"github.com/varvefs/varve/internal/topology"
+	"github.com/varvefs/varve/internal/data/topology"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 )
 
 var testLog = slog.New(slog.DiscardHandler)

@@ -34,7 +34,7 @@ import (
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/net/health"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/internal/readplan"
+	"github.com/varvefs/varve/internal/data/readplan"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/internal/memtable"
-	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/mount/memtable"
+	"github.com/varvefs/varve/internal/mount/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/rig/ports"
 	"github.com/varvefs/varve/wire"
 )
 

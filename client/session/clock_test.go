@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/clock"
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/rig/ports"
 )
 
 // A host that wakes after its lease has run out does not wait until it shows that the master has hung up.

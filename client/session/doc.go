@@ -2,7 +2,7 @@
 // leads, the session's number and its lease, and the requests that wait for an answer.
 //
 // Package client calls it. It knows nothing of inodes. What a master has to be told of them,
-// and what it says of them by itself, goes through Owner. Package internal/reconnect decides; here are the
+// and what it says of them by itself, goes through Owner. Package internal/mount/reconnect decides; here are the
 // connections, goroutines and clocks.
 //
 // # At most once

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/mount/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/ports"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/internal/lockset"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/varvefs/varve/internal/backoff"
-	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/mount/reconnect"
+	"github.com/varvefs/varve/internal/net/backoff"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/internal/reconnect"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/internal/mount/reconnect"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/ports"
 )
 
 // A scout that has rested for long is called when another master is reached.

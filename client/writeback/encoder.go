@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/layout"
+	"github.com/varvefs/varve/internal/mount/layout"
 	"github.com/varvefs/varve/wire"
 )
 

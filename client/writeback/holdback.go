@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // A stripe is written once, so the bytes of a chunk that may be coded here are held back until it is full, or until

@@ -1,7 +1,7 @@
 package writeback
 
 import (
-	"github.com/varvefs/varve/internal/layout"
+	"github.com/varvefs/varve/internal/mount/layout"
 	"github.com/varvefs/varve/wire"
 )
 

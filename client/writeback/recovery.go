@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/layout"
+	"github.com/varvefs/varve/internal/mount/layout"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/supervisor"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/internal/credential"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/credential"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 // roleChecks have, for each role, the steps of its start that read the settings and change nothing.

@@ -20,8 +20,8 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
-	"github.com/varvefs/varve/internal/keyfile"
-	"github.com/varvefs/varve/internal/watchdog"
+	"github.com/varvefs/varve/internal/daemon/watchdog"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/link"
 )
 

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 // TestInitHonoursSettings: the flag overrides the variable, and the variable the file.

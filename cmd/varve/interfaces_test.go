@@ -111,6 +111,9 @@ func commandLines(c *cobra.Command) []string {
 var (
 	metricName = regexp.MustCompile(`\bvarve_[a-z0-9_]*[a-z0-9]\b`)
 	routeCall  = regexp.MustCompile(`^Handle(Func)?$`)
+
+	// packageGroup is the part of an internal package's path that the lists of released interfaces leave out.
+	packageGroup = regexp.MustCompile(`^internal/(mount|chunkd|data|security|net|sched|daemon)/`)
 )
 
 // sourceInterfaces finds in the source the names of metrics, routes and JSON fields, and the exported API of client and admin.
@@ -132,6 +135,7 @@ func sourceInterfaces(t *testing.T) []string {
 			return err
 		}
 		pkg := filepath.ToSlash(filepath.Dir(strings.TrimPrefix(filepath.ToSlash(path), "../../")))
+		pkg = packageGroup.ReplaceAllString(pkg, "internal/")
 		ast.Inspect(file, func(n ast.Node) bool {
 			all = append(all, namesIn(pkg, n)...)
 			return true

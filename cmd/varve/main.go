@@ -42,7 +42,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/ssdlogs"
 	"github.com/varvefs/varve/cmd/varve/internal/trash"
 	"github.com/varvefs/varve/cmd/varve/internal/up"
-	"github.com/varvefs/varve/internal/logqueue"
+	"github.com/varvefs/varve/internal/daemon/logqueue"
 )
 
 func main() {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
-	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/daemon/datadir"
 	"github.com/varvefs/varve/master"
 )
 

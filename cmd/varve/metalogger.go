@@ -14,8 +14,8 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
-	"github.com/varvefs/varve/internal/datadir"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/daemon/datadir"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/master/metalog"
 )
 

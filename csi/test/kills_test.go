@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/varvefs/varve/csi/internal/store"
-	"github.com/varvefs/varve/test/process"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/process"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // countdown is a context that ends when it has been waited on some times, as each request does.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/test/process"
-	"github.com/varvefs/varve/test/testbed"
+	"github.com/varvefs/varve/test/rig/process"
+	"github.com/varvefs/varve/test/rig/testbed"
 )
 
 // nodeNetwork connects the guest and its pods. It also does what kube-proxy would for the API server's service.
@@ -55,7 +55,7 @@ func newGuestSite(t *testing.T, guest string) *site {
 	s.startKubernetes()
 	s.run("kube-scheduler --kubeconfig=admin --leader-elect=false --secure-port=0")
 	check(s.Mount(nil, s.all))
-	must(s.Background(nil, "guest", exec.Command("../../test/vm/node.sh", guest, dir, s.Program, s.program)))
+	must(s.Background(nil, "guest", exec.Command("../../test/suites/vm/node.sh", guest, dir, s.Program, s.program)))
 	return s
 }
 

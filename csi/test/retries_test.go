@@ -17,10 +17,10 @@ import (
 
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/csi/internal/volume"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/master/state"
-	"github.com/varvefs/varve/test/process"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/process"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/wire"
 )
 

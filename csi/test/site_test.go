@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/test/process"
-	"github.com/varvefs/varve/test/testbed"
+	"github.com/varvefs/varve/test/rig/process"
+	"github.com/varvefs/varve/test/rig/testbed"
 )
 
 func TestMain(m *testing.M) {

@@ -18,7 +18,7 @@ import (
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/engine/raw"
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/process"
 )
 
 const deviceSize = 64 << 20

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 )
 
 // pageSize is the unit in which durable contents are kept, in bytes: that of the smallest

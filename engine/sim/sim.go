@@ -34,7 +34,7 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 )
 
 // ErrCrashed is the error of every operation on a disk that has crashed.

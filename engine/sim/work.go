@@ -2,7 +2,7 @@ package sim
 
 import (
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 )
 
 // Work is what a hard disk has done: seeks, flushes, bytes and seconds of disk time.

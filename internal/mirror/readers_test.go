@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/mirror"
 	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/mirror/send"
-	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/test/sim/disk"
 	"go.etcd.io/raft/v3/raftpb"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/master/journal/files"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // flaky is a file whose writes fail once bad is set.

@@ -17,7 +17,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/master/journal/files"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig/latency"
 	"go.etcd.io/raft/v3/raftpb"
 )
 

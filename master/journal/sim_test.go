@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/test/sim/disk"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 const modelBytes, modelOwners = 24, 6

@@ -26,10 +26,10 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
+	"github.com/varvefs/varve/internal/daemon/watchdog"
 	"github.com/varvefs/varve/internal/digest"
-	"github.com/varvefs/varve/internal/watchdog"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"

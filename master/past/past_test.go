@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	testseeds "github.com/varvefs/varve/test/seeds"
+	testseeds "github.com/varvefs/varve/test/rig/seeds"
 )
 
 var seed = flag.Uint64("seed", 0, "repeat only this run")

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // A round goes through the table of all chunks, a part in each call, and moves a copy from a server that is above the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 func TestBalanceFillsNewServers(t *testing.T) {

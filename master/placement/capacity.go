@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // Part is a server, or one of its disks.

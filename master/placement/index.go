@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // spot is a place for new copies: those disks of a server that are alike under a rule and do not drain.

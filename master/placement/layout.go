@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // Layout is the part of a Placement that knows where servers and disks are, which labels they have and which of them

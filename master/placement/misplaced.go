@@ -2,7 +2,7 @@ package placement
 
 import (
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // Flags of a slot that say why it is misplaced.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // vacancy is a part that needs a place.

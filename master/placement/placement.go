@@ -37,7 +37,7 @@ import (
 	"unsafe"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // second in nanoseconds; package time is banned here with its clock.

@@ -2,7 +2,7 @@ package placement
 
 import (
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/status"
 )
 

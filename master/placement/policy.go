@@ -5,8 +5,8 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // sparePolicies is how many policies there are before one that no chunk has makes room for a new one.

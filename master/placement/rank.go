@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // There is one judgement of where a chunk's copies lie: its rank. A new copy goes where the rank becomes best (Draw,

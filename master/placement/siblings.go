@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // sibling is what is known of one part of a stripe. It is read off the copies, and so does not wait for a sweep.

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 var simTrace = flag.Int("sim.trace", 40, "lines of a failed simulation to print")

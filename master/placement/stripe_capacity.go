@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // The terms of a supply for stripes.

@@ -2,8 +2,8 @@ package placement
 
 import (
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // A part of a stripe has a slot like any chunk with goal 1, and is reported, verified, copied and deleted like one.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/offheap"
 )
 

@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // search looks for the target of one more copy of a chunk.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // Tolerance is the further losses that a chunk survives, by where its valid copies or parts are now.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // The stripe survives two hosts or a rack. Only the servers 7 to 9, on two hosts, have a fifth free: two in one

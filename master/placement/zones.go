@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // noRack is the zone of the servers without a rack. A new server is there until it is given one, and may stand in any.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // rackFarm has a host for each letter, in the rack of that name; "-" has none.

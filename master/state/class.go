@@ -9,7 +9,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // FirstNamedClass is the lowest number of a class that the changelog defines. Those below it mean so many copies.

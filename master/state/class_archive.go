@@ -5,7 +5,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // Two marks say where a file stands with the archive: the flag archived of its inodeRec, and the bit recalled of its

@@ -3,7 +3,7 @@ package state
 import (
 	"maps"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // sizes is the bytes that files have, and those of them that lie in short chunks.

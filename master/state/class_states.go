@@ -6,7 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // A file is in one of the states keep, archive and trash, and its chunks with it. Only a chunk under a lease differs:

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/status"
 )
 

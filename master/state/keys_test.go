@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/status"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // A mirror is a root of snapshots whose living tree only its receiver changes. (The mirrors of the trash are something

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // mirrorMachine takes the steps of a leader and a receiver.

@@ -6,7 +6,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // The ops of stripes.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // OpSetRates needs the feature Release5.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 // section is a part of an image. Freeze, Save and the Loader know the state only by its sections.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 // savedBlocks lists the blocks of the sections whose names begin with prefix.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // Under an erasure code a short chunk stays in copies, so its bytes cost more than others. Only the last chunk of a file

@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // A snapshot is a number and a root directory. Taking it copies nothing: an inode is saved as a version when it first

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 )
 
 // A restore leaves a directory that still exists its present quota. So one that it makes anew gets the quota that its

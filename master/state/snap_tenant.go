@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 // A directory is occupied while a credential or a line of the exports may write to it. Once the last of them has ended,

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/access"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 func TestSnapKeepsItsCopies(t *testing.T) {

@@ -2,7 +2,7 @@ package state
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/statino"
+	"github.com/varvefs/varve/internal/mount/statino"
 )
 
 // ByStatIno returns the inode that a mount shows as number. It returns any other number as it is.

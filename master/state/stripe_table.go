@@ -6,7 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // A coded chunk has a stripeRec, which an index finds by the chunk's slot. The parts are chunkRecs that belong to no

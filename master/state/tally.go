@@ -1,6 +1,6 @@
 package state
 
-import "github.com/varvefs/varve/internal/class"
+import "github.com/varvefs/varve/internal/data/class"
 
 // INVARIANT: the tallies of a directory, per class, are the sum of the weights of
 // all inodes whose first name is below it; a tally of nothing does not exist.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 // A tenant is a directory to which a credential or a line of the exports is confined, and a grant is the right of one

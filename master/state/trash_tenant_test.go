@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 // admit adds a credential for a directory, and returns a session of it.

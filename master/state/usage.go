@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 )
 
 // owners is what users and groups have. Who has nothing is not in it.

@@ -28,9 +28,9 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/internal/digest"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/status"

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 	"github.com/varvefs/varve/perf"
 )
 

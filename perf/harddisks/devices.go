@@ -14,7 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 	"github.com/varvefs/varve/perf/internal/systems"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 )
 
 func TestRefusals(t *testing.T) {

@@ -1,5 +1,5 @@
 // Command harddisks measures real clusters of Varve and of MooseFS, one after the other, on modelled hard disks
-// (internal/hdd), and prints one table in Markdown. "make bench-hdd" runs it; it needs root.
+// (internal/chunkd/hdd), and prints one table in Markdown. "make bench-hdd" runs it; it needs root.
 //
 //	harddisks                                     all rows, with MooseFS if it is installed
 //	harddisks --rows write_1,read_1 --json FILE   some rows, and the figures as JSON too

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/perf"
 )

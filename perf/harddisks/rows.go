@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/perf/internal/systems"
 )

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/chunkd/hdd"
 	"github.com/varvefs/varve/perf/internal/systems"
 )
 

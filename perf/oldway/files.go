@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/rig/lan"
 )
 
 // The addresses of the plan; /etc/hosts of all machines has them.

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/perf"
-	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/rig/lan"
 )
 
 // result is one round.

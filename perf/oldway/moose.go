@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/rig/lan"
 )
 
 // moose is the old deployment.

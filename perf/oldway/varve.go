@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/varvefs/varve/test/lan"
-	"github.com/varvefs/varve/test/plan"
+	"github.com/varvefs/varve/test/rig/lan"
+	"github.com/varvefs/varve/test/rig/plan"
 )
 
 // varve is the six-machine plan of Varve.

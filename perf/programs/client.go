@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/perf"
-	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/rig/lan"
 )
 
 const mountPoint = "/mnt/programs"

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/perf/internal/systems"
-	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/rig/lan"
 )
 
 const chunkservers = 3

@@ -1,7 +1,7 @@
 // Command programs times everyday programs on hosts whose links have a delay, on Varve and on MooseFS. It prints its
 // progress to standard error, and JSON for perf/figures to standard output. "make figures PARTS=programs" runs it.
 //
-// It needs root. All daemons and mounts live on hosts of test/lan, so they end with this process.
+// It needs root. All daemons and mounts live on hosts of test/rig/lan, so they end with this process.
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/rig/lan"
 )
 
 var (

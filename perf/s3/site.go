@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/perf/internal/systems"
-	"github.com/varvefs/varve/test/s3client"
+	"github.com/varvefs/varve/test/rig/s3client"
 )
 
 const chunkservers, endpoint, bucket = 3, "127.0.0.1:7070", "/bucket"

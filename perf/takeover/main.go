@@ -1,5 +1,5 @@
 // Command takeover repeats one kind of failover on the six-machine plan
-// (test/plan), in one running cluster, and says how long callers were held up
+// (test/rig/plan), in one running cluster, and says how long callers were held up
 // and where the time went. Its callers wait for the master with every change (a
 // mount with dirsync): otherwise a mount that is alone in a directory
 // goes ahead of the changelog and hardly notices.
@@ -27,8 +27,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/perf"
-	"github.com/varvefs/varve/test/lan"
-	"github.com/varvefs/varve/test/plan"
+	"github.com/varvefs/varve/test/rig/lan"
+	"github.com/varvefs/varve/test/rig/plan"
 )
 
 var (

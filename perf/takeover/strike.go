@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/varvefs/varve/test/lan"
-	"github.com/varvefs/varve/test/plan"
+	"github.com/varvefs/varve/test/rig/lan"
+	"github.com/varvefs/varve/test/rig/plan"
 )
 
 // kind does one kind of harm, and undoes it when the failover is over.

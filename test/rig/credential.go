@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/wire"
 )
 

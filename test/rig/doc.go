@@ -1,7 +1,7 @@
 // Package rig starts a whole cluster for a test: a master, chunkservers and
 // mounts on loopback ports and temporary directories, and takes all down when
 // the test ends, whatever has become of it. It calls the packages directly;
-// test/testbed runs the real program.
+// test/rig/testbed runs the real program.
 //
 // Each daemon is a process, so that tests can kill it for good and so that a
 // test may do with a mount what a process that also serves it could not (map a

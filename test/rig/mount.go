@@ -11,7 +11,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/test/rig/servers"
 )
 

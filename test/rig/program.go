@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/test/rig/servers"
 )
 

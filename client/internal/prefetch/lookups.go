@@ -2,7 +2,7 @@ package prefetch
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/series"
+	"github.com/varvefs/varve/internal/sched/series"
 	"github.com/varvefs/varve/wire"
 )
 

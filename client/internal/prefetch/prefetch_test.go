@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/series"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/internal/sched/series"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/lockset"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 var format = memtable.Format{Name: "client", Version: 1}

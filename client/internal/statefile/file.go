@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/internal/bounded"
-	"github.com/varvefs/varve/internal/procstatus"
+	"github.com/varvefs/varve/internal/daemon/bounded"
+	"github.com/varvefs/varve/internal/daemon/procstatus"
 )
 
 const (

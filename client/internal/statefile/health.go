@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/varvefs/varve/internal/bounded"
+	"github.com/varvefs/varve/internal/daemon/bounded"
 )
 
 // Health says whether the disk of a file works.

@@ -19,8 +19,8 @@ import (
 	"github.com/varvefs/varve/csi/internal/node"
 	"github.com/varvefs/varve/csi/internal/store"
 	"github.com/varvefs/varve/csi/internal/volume"
-	"github.com/varvefs/varve/internal/keyfile"
-	"github.com/varvefs/varve/internal/logqueue"
+	"github.com/varvefs/varve/internal/daemon/logqueue"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 var version = "dev" // set by the linker

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/csi/internal/mounter"
-	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/status"
 )
 

@@ -28,7 +28,7 @@ import (
 	"github.com/varvefs/varve/csi/internal/volume"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/status"
 )
 

@@ -14,8 +14,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/credential"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/credential"
 	"github.com/varvefs/varve/status"
 )
 

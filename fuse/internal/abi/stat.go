@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/statino"
+	"github.com/varvefs/varve/internal/mount/statino"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

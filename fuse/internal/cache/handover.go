@@ -7,7 +7,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/isize"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 // A successor cannot just have the kernel forget everything. The kernel takes no size from the answer to a request that

@@ -7,7 +7,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 // Before the kernel drops a page that was changed through a mapping it writes it, with a WRITE,

@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 var nameSeeds = flag.Int("names", 60, "seeds of TestNames for each kind of host")

@@ -18,7 +18,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 var orders = flag.Int("orders", 1, "try each set of calls in so many times as many orders")

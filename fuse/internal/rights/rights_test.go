@@ -6,8 +6,8 @@ import (
 
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
-	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/internal/security/access"
+	"github.com/varvefs/varve/internal/security/permit"
 )
 
 func file(mode uint32) *inode.Attr {

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 // Aliases knows where the kernel has the dentry of each directory that it has not forgotten; see fuse/moved.go. That takes

@@ -7,7 +7,7 @@ import (
 
 	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 // Owner is a lock owner as the kernel names it. The flock of an open file and

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 var format = memtable.Format{Name: "kernel", Version: 3}

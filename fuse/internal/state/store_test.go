@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 func open(t testing.TB, file *os.File) *Store {

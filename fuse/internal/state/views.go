@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 // a/.snapshot/s/b and a/b/.snapshot/s are one inode, but the kernel gives a directory one dentry, and would move it to

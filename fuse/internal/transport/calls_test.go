@@ -17,7 +17,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/timeout"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // waitsOf is the waits of a file system whose callers' fate the test decides.

@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/fuse/internal/options"
 	"github.com/varvefs/varve/fuse/internal/state"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // flat is a file system of one directory in which all names exist.

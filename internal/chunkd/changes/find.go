@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/delta"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/readplan"
+	"github.com/varvefs/varve/internal/data/readplan"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

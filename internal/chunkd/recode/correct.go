@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // decoding is what K parts of a row say that its data is, and how the other parts and the tables compare with that.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // partSet is some parts of a stripe: bit i for part i.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/wire"
 )
 

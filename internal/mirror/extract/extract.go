@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // Why a file is not written.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // indexer is the first pass over one delta.

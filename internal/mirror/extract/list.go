@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // What an Entry says. A rename is Removed and Linked.

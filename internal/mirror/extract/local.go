@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 )
 
 // local is an inode that is being extracted.

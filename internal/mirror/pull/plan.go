@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/mirror"
+	"github.com/varvefs/varve/internal/security/credential"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -7,8 +7,8 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 )
 
 // file is one with extents, from its first delta.Chunk until they are durable.

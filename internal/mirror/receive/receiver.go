@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/varvefs/varve/client"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/mirror"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

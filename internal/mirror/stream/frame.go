@@ -11,7 +11,7 @@ import (
 	"io"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 )
 
 const (

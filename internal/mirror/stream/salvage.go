@@ -9,7 +9,7 @@ import (
 	"io"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // Salvager takes what is whole of a stream. Each record is right in itself, but their order is not checked.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // salvaged has the names in the records, and the gaps.

@@ -4,7 +4,7 @@ import (
 	"io"
 
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 )
 
 // The tags of items. The numbers are on disk: append only.

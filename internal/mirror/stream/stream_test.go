@@ -14,8 +14,8 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 )
 
 var header = delta.Header{

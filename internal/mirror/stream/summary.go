@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/varvefs/varve/internal/delta"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 )
 
 // Summary is a Sink that verifies the data of a delta, and counts.

@@ -13,7 +13,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 	"github.com/varvefs/varve/internal/moosefs/recorded"

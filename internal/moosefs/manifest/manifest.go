@@ -26,7 +26,7 @@ import (
 	"sort"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 )

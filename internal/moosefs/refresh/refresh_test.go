@@ -11,7 +11,7 @@ import (
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 	"github.com/varvefs/varve/internal/moosefs/recorded"
 	"github.com/varvefs/varve/internal/moosefs/refresh"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 func ok(t *testing.T, err error) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/mirror"
 	"github.com/varvefs/varve/internal/mirror/pull"
 	"github.com/varvefs/varve/internal/mirror/receive"

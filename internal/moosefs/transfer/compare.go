@@ -12,7 +12,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 	"github.com/varvefs/varve/internal/moosefs/parallel"

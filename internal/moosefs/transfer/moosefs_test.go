@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 	"github.com/varvefs/varve/internal/moosefs/recorded"
 	"github.com/varvefs/varve/internal/moosefs/source"

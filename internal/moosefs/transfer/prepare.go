@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 	"github.com/varvefs/varve/internal/moosefs/refresh"

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/moosefs/manifest"
 	"github.com/varvefs/varve/internal/moosefs/metadata"
 	"github.com/varvefs/varve/internal/moosefs/recorded"

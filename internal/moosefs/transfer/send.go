@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/delta"
-	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/data/delta/zip"
 	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/moosefs/diff"
 	"github.com/varvefs/varve/internal/moosefs/manifest"

@@ -25,7 +25,7 @@ import (
 	"github.com/varvefs/varve/internal/moosefs/recorded"
 	"github.com/varvefs/varve/internal/moosefs/source"
 	"github.com/varvefs/varve/test/rig"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 )
 
 // backlogSize bounds the chunks that rest in a backlog: some 10 MiB. As many again may be due. What finds no room is

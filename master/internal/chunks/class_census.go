@@ -2,7 +2,7 @@ package chunks
 
 import (
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )

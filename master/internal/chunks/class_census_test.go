@@ -9,9 +9,9 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/state"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

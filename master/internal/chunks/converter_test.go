@@ -9,7 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

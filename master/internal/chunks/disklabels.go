@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

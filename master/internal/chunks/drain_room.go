@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/placement"

@@ -3,8 +3,8 @@ package chunks
 import (
 	"time"
 
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 )

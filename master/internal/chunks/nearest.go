@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/varvefs/varve/internal/topology"
+	"github.com/varvefs/varve/internal/data/topology"
 	"github.com/varvefs/varve/wire"
 )
 

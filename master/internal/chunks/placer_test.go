@@ -3,7 +3,7 @@ package chunks
 import (
 	"testing"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

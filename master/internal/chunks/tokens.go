@@ -5,8 +5,8 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -3,7 +3,7 @@ package chunks
 import (
 	"time"
 
-	"github.com/varvefs/varve/internal/topology"
+	"github.com/varvefs/varve/internal/data/topology"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"

@@ -3,7 +3,7 @@ package classes
 import (
 	"slices"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

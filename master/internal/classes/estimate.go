@@ -3,8 +3,8 @@ package classes
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/wire"
 )

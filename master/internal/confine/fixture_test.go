@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
 	"github.com/varvefs/varve/master/internal/wait"

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/permit"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

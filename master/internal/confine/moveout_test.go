@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/lockset"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/internal/security/access"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/permit"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

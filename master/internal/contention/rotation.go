@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/timeslice"
+	"github.com/varvefs/varve/internal/sched/timeslice"
 )
 
 // A change in a Shared directory costs its mount four round trips and a sync of the changelog; under W it costs at most

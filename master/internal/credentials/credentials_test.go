@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/exports"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

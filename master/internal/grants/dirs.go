@@ -2,7 +2,7 @@ package grants
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/contention"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 )
 
 // busyDir has mounts that make names in one directory, each after a lookup, on the clock of a fixture.

@@ -26,7 +26,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/contention"
 	"github.com/varvefs/varve/master/state"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/master/past"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

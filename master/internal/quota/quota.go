@@ -15,7 +15,7 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"

@@ -7,7 +7,7 @@ package report
 
 import (
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/master/internal/suspects"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"

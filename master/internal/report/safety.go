@@ -3,7 +3,7 @@ package report
 import (
 	"strconv"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/wire"
 )
 

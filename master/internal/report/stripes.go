@@ -3,7 +3,7 @@ package report
 import (
 	"fmt"
 
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/wire"
 )
 

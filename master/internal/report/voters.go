@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -2,8 +2,8 @@ package snapkeeper
 
 import (
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/access"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

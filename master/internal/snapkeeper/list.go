@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )

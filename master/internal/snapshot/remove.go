@@ -2,7 +2,7 @@ package snapshot
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

@@ -3,7 +3,7 @@ package throttle
 import (
 	"time"
 
-	"github.com/varvefs/varve/internal/fair"
+	"github.com/varvefs/varve/internal/sched/fair"
 	"github.com/varvefs/varve/wire"
 )
 

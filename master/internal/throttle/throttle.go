@@ -13,8 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/fair"
+	"github.com/varvefs/varve/internal/sched/fair"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"path"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/internal/security/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 )

@@ -8,8 +8,8 @@ package turns
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
-	"github.com/varvefs/varve/internal/timeslice"
+	"github.com/varvefs/varve/internal/sched/optim"
+	"github.com/varvefs/varve/internal/sched/timeslice"
 	"github.com/varvefs/varve/master/locks"
 )
 

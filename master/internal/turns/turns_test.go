@@ -4,11 +4,11 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/varvefs/varve/internal/optim"
-	"github.com/varvefs/varve/internal/timeslice"
+	"github.com/varvefs/varve/internal/sched/optim"
+	"github.com/varvefs/varve/internal/sched/timeslice"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // gap is how long an owner near the master may stay away in the shortest turn.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/internal/ssdcache"
+	"github.com/varvefs/varve/internal/chunkd/ssdcache"
 )
 
 // Place says where a blob lies. The zero Place is that of none.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/master"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/process"
 )
 
 // LogVariable, when set in the environment, makes daemons log everything.

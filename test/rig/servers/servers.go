@@ -19,9 +19,9 @@ import (
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master"
-	"github.com/varvefs/varve/test/latency"
-	"github.com/varvefs/varve/test/ports"
-	"github.com/varvefs/varve/test/process"
+	"github.com/varvefs/varve/test/rig/latency"
+	"github.com/varvefs/varve/test/rig/ports"
+	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"

@@ -3,7 +3,7 @@ package data
 import (
 	"math/rand/v2"
 
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 )
 
 // plainSeeds is the number of seeds, from 1 on, that never disable an optimisation.

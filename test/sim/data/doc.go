@@ -9,8 +9,8 @@
 // What is real: the loop of package master with all that it knows (master.Manual) on a real
 // changelog (journal.Manual), the segment stores (segment.Manual) on engine/sim, connections but
 // for sockets (link.Manual), the chunkserver's rules and orders (internal/chunkd/replica), and of the mount the
-// packages that decide about written data, capabilities and locations (client/writeback, client/caps, internal/layout),
-// and about reconnection (internal/reconnect), and the protocol of a file (internal/fileproto, internal/revoke).
+// packages that decide about written data, capabilities and locations (client/writeback, client/caps, internal/mount/layout),
+// and about reconnection (internal/mount/reconnect), and the protocol of a file (internal/mount/fileproto, internal/mount/revoke).
 //
 // What is modelled is the code around those that consists of goroutines, locks, timers and sockets:
 //   - Of package chunkd: dispatching requests, joining the answers of disk and chain to a write, the hop timeout,
@@ -81,7 +81,7 @@
 //
 // TestSeeds/names has worlds without chunkservers, in which programs look up, list and change the same few names, with and
 // without waiting for the master (naming.go). Mounts return and regain their capabilities, and live through failovers and
-// restored backups. The cache of names is real (internal/dircache); names.go models the calls around it, and nametruth.go
+// restored backups. The cache of names is real (internal/mount/dircache); names.go models the calls around it, and nametruth.go
 // says what it must answer.
 //
 // Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, names_test.go,

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )

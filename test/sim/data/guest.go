@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/permit"
-	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/mount/reconnect"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/permit"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"

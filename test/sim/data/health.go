@@ -10,7 +10,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// health is what a mount knows of sick chunkservers: package internal/health, but for its measurements. It looks at the
+// health is what a mount knows of sick chunkservers: package internal/net/health, but for its measurements. It looks at the
 // world instead, and is wrong now and then, which must cost no byte.
 type health struct {
 	m       *mount

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/test/sim/seed"
 )
 

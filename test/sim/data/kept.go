@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )

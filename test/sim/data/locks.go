@@ -3,7 +3,7 @@ package data
 import (
 	"slices"
 
-	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/mount/reconnect"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/dircache"
+	"github.com/varvefs/varve/internal/mount/dircache"
 )
 
 // What a mount answers from its cache must be what the committed changelog says, after the async operations that programs

@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/dircache"
+	"github.com/varvefs/varve/internal/mount/dircache"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/test/sim/disk"
 	"github.com/varvefs/varve/test/sim/seed"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/buffer"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/test/sim/seed"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/chunkd/replica"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/wire"

@@ -5,7 +5,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/readplan"
+	"github.com/varvefs/varve/internal/data/readplan"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"

@@ -1,7 +1,7 @@
 package data
 
 import (
-	"github.com/varvefs/varve/internal/readplan"
+	"github.com/varvefs/varve/internal/data/readplan"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"

@@ -2,7 +2,7 @@ package data
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )

@@ -2,7 +2,7 @@ package data
 
 import (
 	"github.com/varvefs/varve/engine/sim"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/test/sim/seed"
 )
 

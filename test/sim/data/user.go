@@ -6,8 +6,8 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/fileproto"
-	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/internal/data/stripe"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/optim"
+	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/test/rig/seeds"
 )
 
 // number reads a number from the environment.

@@ -1,7 +1,7 @@
 // Package accounts resolves the names of this host's users and groups, with one cache for the life of a command.
 package accounts
 
-import "github.com/varvefs/varve/internal/account"
+import "github.com/varvefs/varve/internal/security/account"
 
 // Users and Groups are those of the host, for the life of one tool.
 var Users, Groups = account.Users(), account.Groups()

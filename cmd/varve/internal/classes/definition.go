@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/varvefs/varve/cmd/varve/internal/attrs"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/wire"
 )
 

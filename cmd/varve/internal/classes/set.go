@@ -15,7 +15,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/cmd/varve/internal/target"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/wire"
 )

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/credential"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/password"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/exports"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/exports"
 	"github.com/varvefs/varve/wire"
 )
 

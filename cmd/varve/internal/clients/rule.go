@@ -14,7 +14,7 @@ import (
 
 	"github.com/varvefs/varve/cmd/varve/internal/accounts"
 	"github.com/varvefs/varve/cmd/varve/internal/moment"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/wire"
 )
 

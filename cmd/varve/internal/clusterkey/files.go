@@ -10,8 +10,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 // keyFiles are the two key files of this host, by the name of the first.

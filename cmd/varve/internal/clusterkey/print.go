@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"log/syslog"
 	"os"
 
-	"github.com/varvefs/varve/internal/logqueue"
+	"github.com/varvefs/varve/internal/daemon/logqueue"
 )
 
 // Logger is the log of a long-running process, at the level that cluster.log names. No call of it waits.

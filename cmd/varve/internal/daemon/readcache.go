@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/varvefs/varve/internal/blockcache"
-	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
+	"github.com/varvefs/varve/internal/daemon/checks"
 	"github.com/varvefs/varve/memory"
 )
 

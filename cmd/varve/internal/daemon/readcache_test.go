@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/varvefs/varve/internal/blockcache"
+	"github.com/varvefs/varve/internal/chunkd/blockcache"
 )
 
 func TestReadCacheWithoutOvercommit(t *testing.T) {

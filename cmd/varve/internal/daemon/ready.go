@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/varvefs/varve/internal/logqueue"
+	"github.com/varvefs/varve/internal/daemon/logqueue"
 )
 
 // ReadyEnv names the pipe on which a child process notifies its parent that it is

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 	"github.com/varvefs/varve/codec"
-	"github.com/varvefs/varve/internal/logqueue"
+	"github.com/varvefs/varve/internal/daemon/logqueue"
 )
 
 // ExitRefused is the exit status of a daemon that only the operator can help: EX_CONFIG of sysexits(3). The units name

@@ -14,7 +14,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // discoverPatience is how long the seeds may take to answer. They only add to

@@ -18,8 +18,8 @@ import (
 	"github.com/varvefs/varve/elect/runner"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
+	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/master/journal"
 )
 

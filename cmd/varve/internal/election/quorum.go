@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/internal/resolve"
+	"github.com/varvefs/varve/internal/net/resolve"
 )
 
 // Quorum is what a master or metalogger knows of the voters from its settings: its own number,

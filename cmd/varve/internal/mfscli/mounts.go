@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/statino"
+	"github.com/varvefs/varve/internal/mount/statino"
 	"github.com/varvefs/varve/wire"
 )
 

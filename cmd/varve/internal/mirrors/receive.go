@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/mirror/pull"
 	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/mirror/stream"

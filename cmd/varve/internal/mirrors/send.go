@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/internal/credential"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/mirror/pull"
 	"github.com/varvefs/varve/internal/mirror/send"
 	"github.com/varvefs/varve/internal/mirror/stream"
+	"github.com/varvefs/varve/internal/security/credential"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/mirror/pull"
 	"github.com/varvefs/varve/internal/mirror/receive"
+	"github.com/varvefs/varve/internal/security/credential"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/target"
-	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/mount/watcher"
 	"github.com/varvefs/varve/cmd/varve/internal/systemd"
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/security/auth"
 )
 
 // After a power cut the masters may come long after a client. A mount that gave up would let the host's services start

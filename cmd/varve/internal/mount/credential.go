@@ -12,7 +12,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/internal/credential"
+	"github.com/varvefs/varve/internal/security/credential"
 )
 
 // defaultCredential is the name of the file that a host without the cluster key mounts with, in that key's directory.

@@ -24,11 +24,11 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/credential"
+	"github.com/varvefs/varve/internal/daemon/procstatus"
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/internal/keyfile"
-	"github.com/varvefs/varve/internal/procstatus"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/credential"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 // job is what a parent tells each of its workers, in JSON. So no edit of the configuration keeps a mount from coming

@@ -26,10 +26,10 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/gossip"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/bounded"
-	"github.com/varvefs/varve/internal/datadir"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/daemon/bounded"
+	"github.com/varvefs/varve/internal/daemon/datadir"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 // mounting is the client of one mount.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/varvefs/varve/internal/procstatus"
+	"github.com/varvefs/varve/internal/daemon/procstatus"
 )
 
 // mount(8) gives a helper only the options that differ from the kernel's defaults: "nosuid" arrives, "suid" does not.

@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/mount/memtable"
 )
 
 func mountCommand() *cobra.Command {

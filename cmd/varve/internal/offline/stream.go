@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/data/delta"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/mirror/stream"
 	"github.com/varvefs/varve/internal/units"

@@ -11,8 +11,8 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/internal/data/topology"
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/internal/topology"
 	"github.com/varvefs/varve/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/conf"
-	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/internal/security/exports"
 )
 
 // Source says where a password comes from. At most one field is set.

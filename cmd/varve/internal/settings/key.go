@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 // MakeKey writes a new key durably; it never overwrites one. In a directory that gives its group to

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/keyfile"
 )
 
 // TestCopiedKey: a key that was copied, wrapped or saved by whatever program is the same key, or the message says what

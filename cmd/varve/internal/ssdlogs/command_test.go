@@ -13,8 +13,8 @@ import (
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
+	"github.com/varvefs/varve/internal/chunkd/wal"
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/internal/wal"
 	"github.com/varvefs/varve/segment"
 )
 

@@ -22,8 +22,8 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
-	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/vip"
 )
 

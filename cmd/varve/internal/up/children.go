@@ -17,7 +17,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/mount"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/internal/procstatus"
+	"github.com/varvefs/varve/internal/daemon/procstatus"
 )
 
 // child is one process of a 'varve up'. Children stop in ascending order.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/test/rig/ports"
 )
 
 // No daemon of either cluster listens here, as when they start at once, or while one is started again.

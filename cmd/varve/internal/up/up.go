@@ -20,7 +20,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/keyfile"
+	"github.com/varvefs/varve/internal/security/keyfile"
 	"github.com/varvefs/varve/status"
 )
 

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse"
-	"github.com/varvefs/varve/internal/procstatus"
+	"github.com/varvefs/varve/internal/daemon/procstatus"
 )
 
 // watchEvery is how often the parent looks whether a worker was killed. That need not close its socket: a thread may

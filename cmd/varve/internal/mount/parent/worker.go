@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/varvefs/varve/internal/procstatus"
+	"github.com/varvefs/varve/internal/daemon/procstatus"
 )
 
 const (

@@ -1,0 +1,237 @@
+package fileproto
+
+import (
+	"context"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/sched/optim"
+	"github.com/varvefs/varve/internal/sched/timeslice"
+	"github.com/varvefs/varve/wire"
+)
+
+// Under inode.SharedW a mount acquires each chunk before it accepts a write there, which orders writes that overlap. It
+// writes, syncs and commits as under any W. The attributes are known, but size and mtime only as lower bounds: they are
+// never less than what the master had at the last Commit. All other uses of the file acquire R or W, for which the master
+// revokes the shared W of this mount, too.
+
+// share is what a mount keeps for a shared W. Times are monotonic, but for earliest.
+type share struct {
+	chunks map[uint32]*chunkLock // by index
+	last   uint32                // the chunk that a program has come to last
+	rested int64                 // when EndHold was called
+
+	undelivered bool // a chunk was handed over while data was stranded, of which wire.AttrReply.Unchanged knows nothing
+
+	// earliest is the least mtime of a write. So each one shows in the file's mtime, whatever the clocks say, and a former
+	// owner of the chunk cannot take the file for unchanged.
+	earliest int64
+}
+
+// chunkLock is this mount's side of the lock of one chunk.
+type chunkLock struct {
+	owned    bool
+	asking   bool   // a writer waits for the master's answer, or has yet to see it
+	yielding int    // revocations whose hold is over
+	used     int64  // when a program has last come to it
+	at       uint32 // and where
+}
+
+func (s *share) lock(index uint32) *chunkLock {
+	k := s.chunks[index]
+	if k == nil {
+		k = &chunkLock{}
+		s.chunks[index] = k
+	}
+	return k
+}
+
+// tidy drops a lock that says nothing.
+func (s *share) tidy(index uint32, k *chunkLock) {
+	if !k.owned && !k.asking && k.yielding == 0 && s.chunks[index] == k {
+		delete(s.chunks, index)
+	}
+}
+
+// end follows the loss of a shared W. s may be nil.
+func (s *share) end() {
+	if s == nil {
+		return
+	}
+	s.earliest = 0
+	for index, k := range s.chunks {
+		k.owned = false
+		s.tidy(index, k)
+	}
+}
+
+func (f *Inode) sharing() *share {
+	if f.share == nil {
+		f.share = &share{chunks: map[uint32]*chunkLock{}}
+	}
+	return f.share
+}
+
+// beginShare follows the answer to an Acquire, which has the master's own attributes. It may have granted W anew.
+func (f *Inode) beginShare(a *inode.Attr) {
+	f.sharing().end()
+	if f.share.undelivered = false; !*f.known {
+		f.learn(a)
+	}
+}
+
+// MayWrite reports whether a program may write to a chunk now, and its lease be asked for.
+func (f *Inode) MayWrite(index uint32) bool {
+	if !f.caps.Shared() {
+		return f.Can(inode.W)
+	}
+	k := f.share.chunks[index]
+	return k != nil && k.owned && f.Can(inode.S)
+}
+
+// shareTries is how often a write loses a shared W while it waits for its chunk, before it takes W alone.
+const shareTries = 3
+
+// EnterAt is Enter of W for a write at off. If W is shared then, the write must end with that chunk, and be made before
+// the lock is released.
+func (f *Inode) EnterAt(ctx context.Context, off uint64) error {
+	index := uint32(off / chunk.Size)
+	for tries := 0; tries < shareTries; {
+		if err := f.Enter(ctx, inode.S); err != nil || !f.caps.Shared() {
+			return err
+		}
+		k := f.share.lock(index)
+		f.share.last, k.at = index, uint32(off%chunk.Size)
+		if k.owned {
+			k.used = f.m.Host.Now()
+			return nil
+		}
+		if f.caps.Unuse(inode.W); f.caps.Revoking(inode.W) { // that must not wait for another mount
+			f.owner.Wake()
+		}
+		if k.asking || k.yielding > 0 {
+			if err := f.Wait(ctx); err != nil {
+				return err
+			}
+			continue
+		}
+		answers := f.answers
+		if got, err := f.acquireChunk(ctx, index, k); got || err != nil {
+			return err
+		}
+		tries++
+		f.EndHold()
+		f.awaitRetry(ctx, answers, retryMost)
+	}
+	return f.Enter(ctx, inode.W)
+}
+
+// acquireChunk asks the master for a chunk once. If it is granted, a use of W is counted.
+func (f *Inode) acquireChunk(ctx context.Context, index uint32, k *chunkLock) (got bool, err error) {
+	s := f.share
+	k.asking = true
+	var reply wire.ChunkReply
+	err = f.call(ctx, &wire.AcquireChunk{Ino: f.ino, Index: index}, &reply, func(call Call, err error) {
+		f.owner.Lock()
+		defer f.owner.Unlock()
+		if err == nil && reply.Granted && !call.Abandoned() && k.yielding == 0 && f.caps.Shared() && f.caps.May(inode.S) {
+			k.owned, s.earliest = true, max(s.earliest, reply.Mtime+1)
+		}
+	})
+	k.asking, k.used = false, f.m.Host.Now()
+	if got = err == nil && k.owned && f.Phase(inode.S) == caps.Lent; got {
+		f.caps.Use(inode.W)
+	}
+	s.tidy(index, k)
+	f.owner.Wake()
+	if Gone(err) {
+		f.Bury()
+	}
+	return got, err
+}
+
+// YieldChunk serves a wire.RecallChunk, and returns when that can be answered. The lock is not held.
+func (f *Inode) YieldChunk(m *wire.RecallChunk) {
+	index := m.Index
+	f.owner.Lock()
+	s := f.sharing()
+	if k := s.chunks[index]; k != nil {
+		f.holdChunk(index, k, m.Patience)
+	}
+	k, began := s.lock(index), f.m.Host.Now()
+	k.owned = false
+	k.yielding++
+	f.deliverChunk(index)
+	s.undelivered = s.undelivered || f.data != nil && f.data.Stranded()
+	f.owner.Unlock()
+	f.m.Host.InvalidateChunk(f, index)
+	f.owner.Lock()
+	defer f.owner.Unlock()
+	k.yielding--
+	f.hold.handOver = max(1, f.m.Host.Now()-began)
+	s.tidy(index, k)
+	f.owner.Wake()
+}
+
+// Mounts that write interleaved blocks get on only if each writes all its blocks of a chunk in one turn, and the next
+// chunk while another mount has this one. So a time slice is extended while the writes move on through the chunk, for
+// as long as the master has patience, and while they wait for the line.
+const (
+	holdCrossing = int64(10 * time.Second)     // in which they would cross the chunk, at the least pace that counts
+	holdPaced    = int64(3 * time.Second)      // the most for the line, which then takes as long for any hand-over
+	holdLag      = int64(2 * time.Millisecond) // for which a busy program may wait for a processor
+)
+
+// holdChunk waits for the end of the time slice of a chunk. What is written meanwhile is sent at once.
+func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
+	s, began, from := f.share, f.m.Host.Now(), k.at
+	slice, looked, paced := timeslice.Begin(began, f.hold.handOver, holdLag), began, int64(0)
+	for ; k.owned && !f.over(); f.sleep(f.m.Life, time.Duration(timeslice.IdleLeast)) {
+		now, w, here := f.m.Host.Now(), f.data.Chunk(index), s.last == index
+		if k.asking { // the write for which it was granted comes first
+			continue
+		}
+		if f.m.Disabled.Has(optim.ChunkSlices) {
+			return
+		}
+		if here && k.used > s.rested && f.owner.Presence().Paced {
+			k.used, paced = now, paced+now-looked
+		}
+		looked = now
+		if slice.Use(k.used); w != nil && !w.Calm() { // the bytes have to be sent anyway
+			slice.Use(now)
+		}
+		left := k.used <= s.rested || !here && now-k.used >= timeslice.IdleLeast
+		earned := int64(max(k.at, from)-from) * (holdCrossing / chunk.Size)
+		if left || now >= slice.Extended(min(earned, patience)+min(paced, holdPaced)).End() {
+			return
+		}
+		if w != nil {
+			w.Push()
+		}
+	}
+}
+
+// deliverChunk makes a chunk durable, and ends its lease by a Commit whose size covers it. Stranded data stays behind:
+// it is given up if another mount writes.
+func (f *Inode) deliverChunk(index uint32) {
+	d := f.data
+	for committed := false; d != nil && f.caps.Shared() && !f.over() && !d.Stranded(); {
+		switch w := d.Chunk(index); {
+		case w == nil && committed:
+			d.Yielded(index)
+			return
+		case w != nil && !w.Yield(), !d.Claim():
+			_ = f.Wait(f.m.Life) // over tells that the mount has ended
+		default:
+			f.owner.Unlock()
+			f.m.Host.Survey(f.alone[:], writeback.CommitYielded)
+			_ = f.m.Commit(f.m.Life, f.alone[:], writeback.CommitYielded) // the next round sees what is left
+			f.owner.Lock()
+			committed = true
+		}
+	}
+}

@@ -1,7 +1,0 @@
-// Package calls is the table of the system calls that read or change a file. test/torment and test/linear draw from it.
-// They know each [Effect], and no call, so a new row in table.go is tested by both.
-//
-// A row is named EFFECT/CALL/DESCRIPTOR, such as append/writev-512/F_SETFL=O_APPEND. A [Selection] has the rows of a
-// run, and counts their calls; any goroutine may use it. A [File] belongs to one goroutine. The only lock is that of a
-// pool of kernel queues, under which no other is taken.
-package calls

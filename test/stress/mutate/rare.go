@@ -1,0 +1,46 @@
+package main
+
+// named is the one test of a package that has this name.
+func named(pkg, test string) [][]string { return [][]string{{pkg, "-run", "^" + test + "$"}} }
+
+// scenario is a scripted run of the simulation.
+func scenario(test string) [][]string { return named("./test/sim/data", test) }
+
+const chunksPackage = "./master/internal/chunks"
+
+// rareMutations are faults that few seeds reach. Each has a scenario.
+var rareMutations = []aimed{
+	{mutation{"rare-note-under-set-time", "a mount does not know its own note under a time that it has set since",
+		"client/writeback/capability.go", " || max(n.Size, f.baseSize) == size && max(n.Mtime, f.baseTime) == mtime", ""},
+		named("./client/writeback", "TestOwnNoteUnderLaterTime")},
+	{mutation{"rare-stranded-size", "a former sharer takes its lower bound for the size", "internal/mount/fileproto/rights.go",
+		"d.Stranded() && !f.caps.Shared() {\n\t\t\t\tattr", "false {\n\t\t\t\tattr"}, scenario("TestStrandedSharerShowsWholeSize")},
+	{mutation{"rare-claim-outside", "nobody waits for the cache of a file that has left the root of a reconnecting mount",
+		"master/internal/grants/claims.go", "held != 0 && !c.Late && !c.Successor {", "false {"},
+		named("./master/internal/grants", "TestClaimOfAFileThatHasLeftTheRoot")},
+	{mutation{"rare-doubted-set", "the verdict on a writer's only copy waits for the writer",
+		"master/internal/chunks/audits.go", "{ return !slices.Contains(set, s) }", "{ return false }"},
+		named(chunksPackage, "TestDoubtedCopyIsAllTheSetOfItsLease")},
+	{mutation{"rare-dead-enrolled", "a chunkserver is logged that has died while its registration waited",
+		"master/internal/chunks/registry.go", "case q.conn.Err() != nil:", "case false:"},
+		named(chunksPackage, "TestChunkserverDiesWhileItsRegistrationWaits")},
+	{mutation{"rare-leased-in-backup", "the successor of a chunk that is leased in a backup is not searched for",
+		"master/internal/chunks/recovery.go", "r.old.recovering(id)", ""}, named(chunksPackage, "TestRestoreOfABackupDuringAWrite")},
+	{mutation{"rare-damaged-left-behind", "a write makes a damaged copy stale that has the only good bytes of a block",
+		"master/internal/chunks/replicator.go", "r.host.Now(), r.unreplaced(id)", "r.host.Now(), false"},
+		named(chunksPackage, "TestWriteWaitsForReplacementOfDamagedCopy")},
+	{mutation{"rare-set-without-resend", "an unwritten copy becomes current though its writer no longer has the writes",
+		"master/internal/chunks/versions.go", "; resends && !info.Fresh &&", "; !info.Fresh &&"},
+		named(chunksPackage, "TestServerThatDiesWithTheLeader")},
+	{mutation{"rare-set-of-strangers", "a copy outside the writer's set becomes current",
+		"master/internal/chunks/versions.go", "{ return !slices.Contains(set.Servers, s) }", "{ return false }"},
+		named(chunksPackage, "TestServerThatDiesWithTheLeader")},
+	{mutation{"rare-chunk-past-end", "the holes of a chunk past the end are taken from the file's blocks",
+		"master/state/filled.go", "ascend(&t, last+1,", "ascend(&t, ^uint64(0),"},
+		named("./master/state", "TestSparseChunkPastTheEndCountsNothing")},
+	{mutation{"rare-unknown-part", "without a leader each new server takes the whole limit", "internal/sched/fair/account.go",
+		", aloneLeast)", ", 0)"}, named("./internal/sched/fair", "TestServerThatDoesNotKnowItsPart")},
+	{mutation{"rare-paid-twice", "a large request pays again under a smaller window", "internal/sched/fair/account.go",
+		"need = a.queue.Peek().bytes", "need = a.queue.Peek().bytes - window"},
+		named("./internal/sched/fair", "TestWindowShrinksUnderALargeRequest")},
+}

@@ -1,0 +1,40 @@
+package main
+
+const (
+	revocation   = "internal/mount/revoke/revoke.go"
+	reconnection = "internal/mount/reconnect/reconnect.go"
+	resending    = "internal/mount/reconnect/calls.go"
+)
+
+// sessionMutations break how a mount reconnects, gives capabilities back, and keeps the kernel's pages true.
+var sessionMutations = []aimed{
+	{mutation{"pages-outlive-r", "the kernel keeps its pages when R is revoked", revocation,
+		"return it.Gone&inode.R != 0, ", "return false, "}, data},
+	{mutation{"pages-outlive-answer", "a revocation is answered before the kernel has dropped its pages", revocation,
+		"step := m.next\n", "step := cmp.Or(map[Step]Step{Invalidate: Answer, Answer: Invalidate}[m.next], m.next)\n"}, data},
+	{mutation{"pages-outlive-session", "the kernel keeps its pages when R goes with a connection", revocation,
+		"Invalidate: true", "Invalidate: false"}, data},
+	{mutation{"pages-of-lost-write", "the kernel shows what a failed write has left", "client/writeback/file.go",
+		"	f.say(Invalidate)\n", ""}, onMounts("^TestLostWriteLeavesThePageCache$")},
+	{mutation{"revoke-undrained", "a revocation does not wait for reads and writes", revocation,
+		"!v.Caps.Used(it.Gone) && !async", "!async"}, [][]string{{"./internal/mount/revoke"}}},
+	{mutation{"revoke-unflushed", "W goes back before the master has what was written", revocation,
+		"it.dirty = it.Wrote && it.Gone&inode.W != 0", "it.dirty = false"}, data},
+	{mutation{"revoke-unforgotten", "attributes and locations outlive R", revocation,
+		"m.next = Forget", "m.next = Invalidate"}, data},
+	{mutation{"reconnect-lease-too-long", "a mount trusts its capabilities for longer than the master waits", "internal/mount/reconnect/times.go",
+		"int64(sent + lease)", "int64(sent + 4*lease)"}, data},
+	{mutation{"reconnect-w-unclaimed", "a mount does not claim what it writes to", reconnection,
+		"slices.Concat(c.first, c.rest)", "c.rest"}, credentials},
+	{mutation{"reconnect-locks-kept", "a mount believes in locks that the master has refused", reconnection,
+		"LostLocks: reply.Unlocked, Reopen: reply.LocksLost", "Reopen: false"},
+		scenario("TestMountLearnsOfALostLock")},
+	{mutation{"reconnect-done-early", "the master may forget the outcome of a change that will be sent again", resending,
+		"c.OnceOf().Done = m.doneSeq", "c.OnceOf().Done = m.lastSeq - 1"}, credentials},
+	{mutation{"overtaken-by-itself", "a mount's own change of a file has its queued operations refused", "master/overtaken.go",
+		"> expired && !own", "> expired && (true || own)"}, named("./master", "TestNotOvertaken")},
+	{mutation{"overtaken-looked-at", "an old removal deletes a written file at which its mount has looked since", "master/overtaken.go",
+		"own := !removes &&", "own := (true || removes) &&"}, named("./master", "TestOvertakenInTwoOutages")},
+	{mutation{"overtaken-outage-before", "an old removal deletes what was written in the outage before the last", "master/overtaken.go",
+		"return o.expiries[i]", "return o.last()"}, named("./master", "TestOvertakenInTwoOutages")},
+}
