@@ -8,23 +8,23 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Host is the mount, as its directories see it.
+// Host is what a Dir needs from its mount.
 type Host interface {
-	// Alive reports whether the session's lease lasts.
+	// Alive reports whether the session lease is still valid.
 	Alive() bool
-	// Connected returns a number greater than that of each call that was made before the present connection.
+	// Connected returns a call number above those of all calls made before the current connection to the master.
 	Connected() uint64
-	// CountNames adds to the number of names in all directories, and Crowded reports whether those are too many.
+	// CountNames adjusts the count of cached names in all directories. Crowded reports whether the count is too high.
 	CountNames(int)
 	Crowded() bool
 }
 
-// Entry is a name and its meaning.
+// Entry is a name in a directory and the inode that it refers to.
 type Entry struct {
 	Name   string
 	Ino    inode.Ino  // 0: the name does not exist
-	Cookie uint64     // its place in the listing; 0: not known
-	Kind   inode.Kind // in a listing, after NoteKind; else 0
+	Cookie uint64     // the entry's position in the listing; 0: not known
+	Kind   inode.Kind // set only in a listing, by NoteKind; else 0
 }
 
 // binding is an Entry without the name.
@@ -33,20 +33,20 @@ type binding struct {
 	cookie uint64
 }
 
-// queued is a name that async operations change.
+// queued is the state of a name with unanswered async operations.
 type queued struct {
-	ino     inode.Ino // after the last of them
+	ino     inode.Ino // the name's inode after the last operation
 	ops     int
-	doubted bool // another mount may have changed the name, too, or the master may refuse them
+	doubted bool // another mount may have changed the name, too, or the master may refuse the operations
 }
 
-// layer is what the mount knows of the master's names.
+// layer is the cached part of a directory as the master has it, without the mount's async operations.
 type layer struct {
 	names    map[string]binding
-	complete bool            // what names lacks does not exist
-	filter   wire.NameFilter // nor does what both names and this lack
+	complete bool            // a name that is not in names does not exist
+	filter   wire.NameFilter // a name that is in neither names nor filter does not exist
 	listing  *listing        // nil: the order is not known
-	version  inode.Version   // if the directory has this one, all the above is true
+	version  inode.Version   // the directory's version for which the other fields are valid
 }
 
 // Dir is the cached names of one directory.
@@ -65,7 +65,8 @@ func New(host Host, caps *caps.State) Dir { return Dir{host: host, caps: caps} }
 // usable reports whether the mount may answer from the cache now.
 func (d *Dir) usable() bool { return d.caps.May(inode.D) && d.host.Alive() }
 
-// Lookup returns what a name means, 0 if it does not exist. If that is not known, the mount has to ask the master.
+// Lookup returns the inode of a name, or 0 if the name does not exist. If known is false, the mount has to ask the
+// master.
 func (d *Dir) Lookup(name string) (ino inode.Ino, known bool) {
 	if !d.usable() {
 		return 0, false
@@ -73,7 +74,7 @@ func (d *Dir) Lookup(name string) (ino inode.Ino, known bool) {
 	return d.meaning(name)
 }
 
-// meaning is Lookup without regard to capability and lease.
+// meaning is Lookup without the checks of capability D and the session lease.
 func (d *Dir) meaning(name string) (ino inode.Ino, known bool) {
 	if q, ok := d.overlay[name]; ok {
 		if q.doubted {
@@ -85,13 +86,14 @@ func (d *Dir) meaning(name string) (ino inode.Ino, known bool) {
 	return b.ino, ok || d.complete || d.filter.Lacks(name)
 }
 
-// Means reports whether a name is known to have this meaning.
+// Means reports whether name is known to refer to ino, or known not to exist if ino is 0.
 func (d *Dir) Means(name string, ino inode.Ino) bool {
 	have, known := d.Lookup(name)
 	return known && have == ino
 }
 
-// Lend is Means for an answer that the kernel is to cache. If it reports true, Names has the name.
+// Lend is Means for an answer that the kernel will cache. If it reports true, Names includes the name, so that a
+// revocation can invalidate it in the kernel.
 func (d *Dir) Lend(name string, ino inode.Ino) bool {
 	if !d.Means(name, ino) {
 		return false
@@ -105,13 +107,13 @@ func (d *Dir) Lend(name string, ino inode.Ino) bool {
 	return true
 }
 
-// Has reports whether Names has a name.
+// Has reports whether name is cached or has unanswered async operations.
 func (d *Dir) Has(name string) bool {
 	_, ok := d.names[name]
 	return ok || d.Queued(name)
 }
 
-// Names returns the names that the kernel may have been lent, in no order.
+// Names returns the names that the kernel may have cached, in no order.
 func (d *Dir) Names() []string {
 	list := make([]string, 0, len(d.names)+len(d.overlay))
 	for name := range d.names {
@@ -125,13 +127,13 @@ func (d *Dir) Names() []string {
 	return list
 }
 
-// Len is how many names the Dir has counted with its Host.
+// Len is the number of cached names, without those that only async operations have added.
 func (d *Dir) Len() int { return len(d.names) }
 
-// Empty reports whether Names has none.
+// Empty reports whether no name is cached and none has unanswered async operations.
 func (d *Dir) Empty() bool { return len(d.names)+len(d.overlay) == 0 }
 
-// Queue notes that an async operation gives a name a meaning. Install or Refused must follow.
+// Queue records that an async operation binds name to ino, or removes it if ino is 0. Install or Refused must follow.
 func (d *Dir) Queue(name string, ino inode.Ino) {
 	if d.overlay == nil {
 		d.overlay = make(map[string]queued)
@@ -140,10 +142,10 @@ func (d *Dir) Queue(name string, ino inode.Ino) {
 	d.overlay[name] = queued{ino: ino, ops: d.overlay[name].ops + 1, doubted: !known}
 }
 
-// Queued reports whether the master may know an older meaning of a name than the mount's programs do.
+// Queued reports whether name has async operations that the master has not answered.
 func (d *Dir) Queued(name string) bool { return d.overlay[name].ops > 0 }
 
-// dequeue ends the oldest async operation on a name, and returns what is left.
+// dequeue ends the oldest async operation on a name, and returns the name's remaining state.
 func (d *Dir) dequeue(name string) queued {
 	q := d.overlay[name]
 	if q.ops--; q.ops > 0 {
@@ -154,7 +156,8 @@ func (d *Dir) dequeue(name string) queued {
 	return q
 }
 
-// Refused ends an async operation that has failed. The mount was wrong about the directory, so all names go.
+// Refused ends an async operation that has failed. The mount was wrong about the directory, so all cached names are
+// dropped.
 func (d *Dir) Refused(name string) {
 	d.dequeue(name)
 	d.Drop()
@@ -172,7 +175,8 @@ func (d *Dir) Revoke(names ...string) {
 	d.complete, d.filter, d.listing = false, nil, nil
 }
 
-// Drop forgets the master's names. Those of queued operations are unknown until the master has answered these.
+// Drop forgets the cached names. Names with async operations count as unknown until the master has answered the
+// operations.
 func (d *Dir) Drop() {
 	d.host.CountNames(-len(d.names))
 	d.layer = layer{}
@@ -188,7 +192,7 @@ func (d *Dir) doubt(name string) {
 	}
 }
 
-// set stores one of the master's names.
+// set caches an entry that the master has reported, and updates the listing.
 func (d *Dir) set(e Entry) {
 	old, had := d.names[e.Name]
 	if !had {
@@ -209,9 +213,9 @@ func (d *Dir) set(e Entry) {
 	}
 }
 
-// TryLock reserves a name for a call that changes it, and reports false if another call has it. Without that W could
-// come while one change waits for the master, and the next be answered from what the name meant before. Any number of
-// calls may make files without a name.
+// TryLock reserves a name for a call that changes it, and reports false if another call has reserved it. Without the
+// reservation, W could be granted while one change waits for the master, and the next change be answered from the
+// outdated cache. The empty name, for unnamed files, can be reserved any number of times.
 func (d *Dir) TryLock(name string) bool {
 	if name != "" && slices.Contains(d.locked, name) {
 		return false
@@ -220,7 +224,7 @@ func (d *Dir) TryLock(name string) bool {
 	return true
 }
 
-// Unlock ends TryLock.
+// Unlock releases a name that TryLock has reserved.
 func (d *Dir) Unlock(name string) {
 	i := slices.Index(d.locked, name)
 	d.locked = slices.Delete(d.locked, i, i+1)

@@ -8,8 +8,8 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// Kept is what a mount keeps of an inode after it has returned R and D. Attributes are not among it: the reply that
-// validates the rest brings them.
+// Kept is what a mount keeps of an inode after it has returned capabilities R and D. Attributes are not kept, since the
+// reply to a wire.Revalidate has them.
 type Kept struct {
 	Ino   inode.Ino
 	Order uint64 // grows with the time at which the mount began to cache an inode
@@ -22,13 +22,13 @@ type Contents struct {
 	target []byte
 }
 
-// Keep returns the master's names, just before Drop.
+// Keep returns the cached names for the Inactive list, or nil if their version is unknown. Call it just before Drop.
 func (d *Dir) Keep() *Contents {
 	if d.version == 0 {
 		return nil
 	}
 	kept := &Contents{layer: d.layer}
-	kept.filter = nil // it is large, and only serves a time slice
+	kept.filter = nil // the filter is large, and only useful for one time slice
 	return kept
 }
 
@@ -40,7 +40,7 @@ func KeepTarget(v inode.Version, target []byte) *Contents {
 	return &Contents{layer: layer{version: v}, target: target}
 }
 
-// Target returns the target if the symbolic link still has it, and else nil.
+// Target returns the kept target of a symbolic link if the link's version is unchanged, and else nil.
 func (c *Contents) Target(now *inode.Attr) []byte {
 	if !c.validAt(now.Version) {
 		return nil
@@ -59,8 +59,8 @@ func (k *Kept) size() int {
 	return 1 + len(k.names) + len(k.target)/nameBytes
 }
 
-// A batch has batchLeast inodes, and useGain more for each one of earlier batches that a program has used. That bounds
-// what the mount regains in vain.
+// A revalidation batch has batchLeast inodes, plus useGain for each inode of earlier batches that a program has used.
+// This bounds the capabilities that the mount regains in vain.
 const (
 	batchLeast = 64
 	useGain    = 8
@@ -91,7 +91,7 @@ func NewInactive() *Inactive {
 // Size is the number of inodes and names in the list.
 func (l *Inactive) Size() int { return l.size }
 
-// Add takes inodes that have become idle together, and then forgets the oldest ones while Size is above limit.
+// Add inserts inodes that have become idle together, and then evicts the oldest ones while Size is above limit.
 func (l *Inactive) Add(idle []Kept, limit int) {
 	slices.SortFunc(idle, func(a, b Kept) int { return cmp.Compare(a.Order, b.Order) })
 	for _, k := range idle {
@@ -104,7 +104,7 @@ func (l *Inactive) Add(idle []Kept, limit int) {
 		it := &item{Kept: k}
 		l.items[k.Ino] = it
 		l.list.Front(it)
-		l.size, l.credit = l.size+k.size(), 0 // the credit may be that of a program that has ended
+		l.size, l.credit = l.size+k.size(), 0 // the program that earned the credit may have ended
 	}
 	for l.size > limit {
 		l.take(l.list.Oldest)
@@ -118,10 +118,11 @@ func (l *Inactive) take(it *item) Kept {
 	return it.Kept
 }
 
-// Used notes the first use of an inode of a Batch.
+// Used records the first use of an inode that Batch has returned, which enlarges later batches.
 func (l *Inactive) Used() { l.credit += useGain }
 
-// Batch takes out up to most inodes to revalidate, since a program needs this one. There are none if the list lacks it.
+// Batch removes and returns up to most inodes to revalidate, beginning with ino, which a program needs. It returns nil
+// if ino is not in the list.
 func (l *Inactive) Batch(ino inode.Ino, most int) []Kept {
 	it := l.items[ino]
 	if it == nil {

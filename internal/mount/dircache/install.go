@@ -35,7 +35,7 @@ func Found(name string, r *wire.EntryReply) Reply {
 	return Reply{kind: ofLookup, rights: r.DirRights, version: r.DirVersion, entry: e, filter: r.Names}
 }
 
-// Page is a part of the listing, or a series of numbered names.
+// Page is the reply to a wire.ReadDir: a part of the listing, or a series of numbered names.
 func Page(req *wire.ReadDir, r *wire.ReadDirReply) Reply {
 	if req.After != "" {
 		return Reply{kind: ofSeries, rights: r.DirRights, version: r.DirVersion, page: r}
@@ -43,17 +43,17 @@ func Page(req *wire.ReadDir, r *wire.ReadDirReply) Reply {
 	return Reply{kind: ofListing, rights: r.DirRights, version: r.DirVersion, page: r, after: req.Cookie}
 }
 
-// Empty says that the directory has no names.
+// Empty is a Reply that says that the directory has no names.
 func Empty(dir *inode.Attr, rights inode.Rights) Reply {
 	return Reply{kind: ofEmpty, rights: rights, version: dir.Version}
 }
 
-// Revalidated is the reply about a directory that was inactive.
+// Revalidated is the reply to a wire.Revalidate of a directory from the Inactive list.
 func Revalidated(k Kept, r *wire.Revalidated) Reply {
 	return Reply{kind: ofKept, rights: r.Rights, version: r.Attr.Version, kept: k.Contents}
 }
 
-// Changed is the reply to the mount's own change of a name. async: Queue was told of it.
+// Changed is the reply to the mount's own change of a name. async is set if the change was passed to Dir.Queue.
 func Changed(e Entry, dir *inode.Attr, rights inode.Rights, async bool) Reply {
 	if async {
 		return Reply{kind: ofAsync, rights: rights, version: dir.Version, entry: e}
@@ -61,14 +61,14 @@ func Changed(e Entry, dir *inode.Attr, rights inode.Rights, async bool) Reply {
 	return Reply{kind: ofChange, rights: rights, version: dir.Version, entry: e}
 }
 
-// Install takes the reply to a call, after the capabilities that it grants, and reports whether it is good for the cache.
-// The call's number is the reply's generation: it is too old if the mount has given up capabilities since.
+// Install applies the reply to call number call, and reports whether the reply could be cached. It cannot if the mount
+// has given up capabilities since the call. The caller first installs the capabilities that the reply grants.
 //
-// The lease does not matter. It may be renewed, and no revocation would tell of the mount's own changes meanwhile.
+// An expired session lease does not matter: it may be renewed, and no revocation would report the mount's own changes.
 func (d *Dir) Install(call uint64, r Reply) bool {
 	good := r.rights&inode.D != 0 && d.caps.May(inode.D) && d.caps.Fresh(call)
 	resent := call < d.host.Connected()
-	if good && !resent { // else the version may include changes of this mount whose repeated replies have yet to come
+	if good && !resent { // a resent call's version may include own changes whose replies are yet to be repeated
 		d.version = r.version
 	}
 	switch {
@@ -92,16 +92,17 @@ func (d *Dir) Install(call uint64, r Reply) bool {
 	return good
 }
 
-// change follows the mount's own change. resent: the master may have executed it long ago, and only repeats the result.
+// change applies the reply to the mount's own change of a name. If resent is set, the master may have executed the
+// change long ago, and only repeats the result.
 func (d *Dir) change(r Reply, good, resent bool) bool {
 	e := r.entry
 	good = good && !resent && d.hasRoom(e.Name)
 	if r.kind == ofAsync {
-		// Either D has covered the name all the time, and the kernel may have it. Or the operation may have overtaken
-		// another mount's change, which will not revoke the name again.
+		// If D has covered the name all the time, the kernel may have cached it, so it stays. Otherwise the operation
+		// may have overtaken another mount's change, which will not revoke the name again.
 		q := d.dequeue(e.Name)
 		if good = !q.doubted; q.ops == 0 {
-			e.Ino = q.ino // a repeated reply may lack it
+			e.Ino = q.ino // a repeated reply may lack the inode
 		}
 	}
 	if !good {
@@ -115,8 +116,8 @@ func (d *Dir) change(r Reply, good, resent bool) bool {
 	return true
 }
 
-// Failed takes an error for a synchronous change of a name, and reports whether the name is forgotten. The master may refuse
-// to repeat the reply to a change that it has executed.
+// Failed handles the error of a synchronous change of a name. If the call may have been resent, it forgets the name and
+// reports true: the master may have executed the change, and refuse to repeat the reply.
 func (d *Dir) Failed(call uint64, name string) bool {
 	resent := call < d.host.Connected()
 	if resent {
@@ -125,7 +126,8 @@ func (d *Dir) Failed(call uint64, name string) bool {
 	return resent
 }
 
-// restore takes back kept names that are valid, unless it needs none. Those that the mount has learned since stay.
+// restore caches revalidated names again, and reports false if they add nothing or the cache is full. Names that the
+// mount has learned since stay.
 func (d *Dir) restore(kept layer) bool {
 	if d.complete && (d.listing != nil || !kept.complete) || d.host.Crowded() {
 		return false
@@ -143,7 +145,7 @@ func (d *Dir) restore(kept layer) bool {
 
 func (d *Dir) hasRoom(name string) bool { return !d.host.Crowded() || d.Has(name) }
 
-// learn stores a name that the mount has read.
+// learn caches an entry from a lookup or a listing.
 func (d *Dir) learn(e Entry) {
 	old, had := d.names[e.Name]
 	if !d.hasRoom(e.Name) {
@@ -154,7 +156,7 @@ func (d *Dir) learn(e Entry) {
 		if had && old.ino == e.Ino {
 			return
 		}
-		if had || d.complete && e.Ino != 0 { // it contradicts the listing
+		if had || d.complete && e.Ino != 0 { // the entry contradicts the listing
 			d.listing = nil
 		}
 	}
@@ -168,7 +170,7 @@ func (d *Dir) learnAll(entries []wire.DirEntry) {
 	}
 }
 
-// extend stores a page. The cached listing grows by it unless that would leave a gap.
+// extend caches a page of the listing. The cached listing grows by the page unless that would leave a gap.
 func (d *Dir) extend(after uint64, page *wire.ReadDirReply) {
 	if after == 0 && d.listing == nil {
 		d.listing = &listing{floor: start}
@@ -176,7 +178,7 @@ func (d *Dir) extend(after uint64, page *wire.ReadDirReply) {
 	last := position(after)
 	for i := range page.Entries {
 		cookie := page.Entries[i].Cookie
-		if cookie >= last { // as in .snapshot
+		if cookie >= last { // cookies do not descend, as in .snapshot
 			d.listing = nil
 		}
 		last = cookie

@@ -18,7 +18,7 @@ const (
 	Show  Step = iota // show the entry
 	End               // no entry follows
 	Await             // wait until the master has answered the async operations, and so has given their names cookies
-	Ask               // do that, and read on at the master
+	Ask               // wait as for Await, and then read on at the master
 )
 
 // Next returns the entry that follows a cookie, 0 for the first. The name that had the cookie may be gone.
@@ -38,8 +38,8 @@ func (d *Dir) Next(cookie uint64) (Entry, Step) {
 	return Entry{}, Ask
 }
 
-// Run is Next for several entries: it appends those that Next shows in a row, up to the end of a block. The step is Show
-// if there are any.
+// Run is Next for several entries: it appends to run the consecutive entries after cookie, up to the end of a block.
+// The step is Show if it appended any.
 func (d *Dir) Run(run []Entry, cookie uint64) ([]Entry, Step) {
 	if _, step := d.Next(cookie); step != Show {
 		return run, step
@@ -63,7 +63,7 @@ func (d *Dir) NoteKind(e Entry, kind inode.Kind) {
 	}
 }
 
-// BeginsWith reports whether the first page of an earlier listing has entries, and is known to be current.
+// BeginsWith reports whether page, the first page of an earlier listing, is not empty and matches the cached listing.
 func (d *Dir) BeginsWith(page []wire.DirEntry) bool {
 	cookie := uint64(0)
 	for i := range page {
@@ -80,12 +80,12 @@ const start = math.MaxUint64
 
 func position(cookie uint64) uint64 { return cmp.Or(cookie, start) }
 
-// blockSize bounds the entries that one change moves.
+// blockSize is the most entries in a block of a listing, and so the most that an insertion or removal moves.
 const blockSize = 128
 
-// listing is the beginning of the master's listing, or all of it.
+// listing is a cached prefix of the master's listing of a directory, in descending order of cookies.
 type listing struct {
-	floor  uint64    // it has the entries whose cookies are at least this
+	floor  uint64    // all entries with at least this cookie are present
 	blocks [][]Entry // none is empty
 }
 

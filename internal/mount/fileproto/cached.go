@@ -2,7 +2,7 @@ package fileproto
 
 import "github.com/varvefs/varve/inode"
 
-// Cached bytes outlive R in two ways.
+// Cached file data outlives capability R in two ways.
 //
 // Programs reach the mount's own cache, and the kernel's pages of a closed file, only through a call that acquires R. So
 // these stay, with the version that they have. The attributes that come with the next R say whether they are valid.
@@ -16,17 +16,17 @@ type cached struct {
 	backed  bool          // the file is open, and D backs its pages
 }
 
-// Version is that of the cached bytes, or of the target of a symbolic link.
+// Version returns the version of the cached data, or of the cached target of a symbolic link.
 func (f *Inode) Version() inode.Version { return f.cached.version }
 
-// Remember gives a new Inode the Version of an earlier one.
+// Remember gives a new Inode the Version that the mount had kept from an earlier Inode of the same file.
 func (f *Inode) Remember(v inode.Version) { f.cached.version = v }
 
-// LastClosed follows the end of the last open. The master need not keep D from then on.
+// LastClosed records that no program has the file open any more, so the master need not keep D on it.
 func (f *Inode) LastClosed() { f.cached.backed = false }
 
-// Claim is what the mount claims on a new connection, and leaves to its successor. D on a file is claimed as R, since a
-// master of 0.5.0 would confirm it and never revoke it.
+// Claim returns the capabilities that the mount claims on a new connection, or passes to the process that replaces it.
+// D on a file is claimed as R, since a master of 0.5.0 would confirm D and never revoke it.
 func (f *Inode) Claim() inode.Rights {
 	if f.cached.backed {
 		return f.caps.Held() | inode.R
@@ -34,8 +34,9 @@ func (f *Inode) Claim() inode.Rights {
 	return f.caps.Held()
 }
 
-// validate precedes the attributes of a file that come under a capability. It never replaces a version: if that changes
-// while R is held, the cache is dropped at its next validation.
+// validate drops the cached data if attributes that come with a new capability have another version. Call it before
+// storing them. It never replaces a version: if the version changes while R is held, the next validation drops the
+// data.
 func (f *Inode) validate(a *inode.Attr) {
 	if !*f.known && !f.cached.version.Matches(a.Version) {
 		f.outdate()
@@ -56,7 +57,7 @@ func (f *Inode) staysBacked(keep inode.Rights) bool {
 		f.Claim().Allows()&inode.R != 0 && !f.caps.Revoking(inode.R)
 }
 
-// revoked is forget for a revocation, and decides about the kernel's pages.
+// revoked drops what was cached under R, and sets it.KeepsPages if the kernel may keep the file's pages.
 func (f *Inode) revoked(it *Revocation) {
 	f.forget()
 	it.KeepsPages = it.KeepsPages || f.cached.version != 0 && f.attr.Kind != inode.Symlink && !f.owner.Presence().Open

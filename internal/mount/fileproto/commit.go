@@ -15,14 +15,15 @@ type commit struct {
 	req   wire.Commit
 	reply wire.CommitReply
 	files []*Inode // of req.Files
-	last  error    // the result of the last of them
+	last  error    // the result for the last file
 }
 
-// Commit sends one Commit for files that the caller has claimed, and unclaims them. What it reports as written must be
-// durable already. Each file acts on its own result; the error is that of the call, or else of the last file.
+// Commit sends one wire.Commit for files that the caller has claimed (writeback.File.Claim), and unclaims them. The
+// data that it reports as written must be durable already. Each file acts on its own result; the error is that of the
+// call, or else of the last file.
 func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) error {
 	c := &commit{files: make([]*Inode, 0, len(files))}
-	var shared *commit // a request is for one kind of W
+	var shared *commit // files under a shared W need a request of their own
 	for _, f := range files {
 		f.owner.Lock()
 		switch file, ok := f.Compose(how); {
@@ -45,10 +46,10 @@ func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) e
 	return m.send(ctx, c)
 }
 
-// sendBoth sends two commits at once: one that waited for the other could meet a W that was lost and granted anew.
+// sendBoth sends two commits concurrently. If one waited for the other, its W could be lost and granted anew meanwhile.
 func (m *Mount) sendBoth(ctx context.Context, c, shared *commit) error {
 	if len(c.files) > 0 && !m.Host.Go(func() { _ = m.send(m.Life, c) }) {
-		_ = m.send(ctx, c) // which fails, and ends the claims
+		_ = m.send(ctx, c) // fails, since the mount has ended, and unclaims the files
 	}
 	return m.send(ctx, shared)
 }
@@ -61,7 +62,7 @@ func (m *Mount) send(ctx context.Context, c *commit) error {
 	if err == nil {
 		return c.last
 	}
-	// No answer is installed once the mount has ended. One may still be when only the caller's patience is over.
+	// install unclaims the files. It may still run if only the caller has given up, but not once the mount has ended.
 	if m.ended() {
 		for _, f := range c.files {
 			f.owner.Lock()
@@ -87,16 +88,16 @@ func (f *Inode) Commit(ctx context.Context, how writeback.How) error {
 	return f.m.Commit(ctx, f.alone[:], how)
 }
 
-// CommitIdle syncs and commits files that the background has claimed. Those that do not become durable are left for its
-// next round.
+// CommitIdle syncs and commits files that background write-back has claimed. Files that do not become durable are left
+// for the next round.
 func (m *Mount) CommitIdle(files []*Inode) {
 	m.Host.Sync(files)
 	m.Host.Survey(files, writeback.CommitIdle)
 	_ = m.Commit(m.Life, files, writeback.CommitIdle)
 }
 
-// Tend commits a file that is never at rest, or asks for its lost W. It ends the claim of the background. flush: all that
-// was written is made durable first.
+// Tend commits a file that is written continuously, or asks for its lost W again. Background write-back has claimed the
+// file, and Tend unclaims it. If flush is set, all written data is made durable before the commit.
 func (f *Inode) Tend(flush bool) {
 	switch {
 	case f.data.Stranded():
@@ -109,7 +110,7 @@ func (f *Inode) Tend(flush bool) {
 	f.data.Unclaim()
 }
 
-// Compose returns what a Commit tells the master of a claimed file; false: nothing.
+// Compose returns a claimed file's entry for a wire.Commit, or false if there is nothing to commit.
 func (f *Inode) Compose(how writeback.How) (wire.CommitFile, bool) {
 	f.owner.Composing()
 	p := f.owner.Presence()
@@ -127,7 +128,7 @@ func (f *Inode) Compose(how writeback.How) (wire.CommitFile, bool) {
 	return f.owner.Composed(m), true
 }
 
-// Committed takes the master's answer about file i of a Commit, and ends the claim.
+// Committed applies the master's answer for file i of a wire.Commit, and unclaims the file.
 func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err error) error {
 	if err == nil {
 		if i >= len(reply.Codes) || i >= len(reply.Attrs) {
@@ -141,7 +142,7 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 	if *f.dead && err != nil {
 		err = status.Stale // whatever the answer was
 	}
-	if m.DropW { // if it did not go with a connection meanwhile
+	if m.DropW { // unless W was lost with a connection meanwhile
 		f.caps.Downgrade()
 	}
 	shared := f.caps.Shared()
@@ -156,7 +157,7 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 		return nil
 	case Gone(err):
 		f.Bury()
-		return nil // nothing is left that could be told
+		return nil // the file is gone, so there is nothing to commit
 	case status.CodeOf(err) == status.NoLease:
 		return err
 	case err != nil:
@@ -170,14 +171,14 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 	}
 	a := &reply.Attrs[i]
 	if f.caps.Shared() {
-		*f.attr = f.Shown(a) // if W is lost and regained alone, no Commit may tell less than the master had
+		*f.attr = f.Shown(a) // if W is lost and regained unshared, no Commit may report less than the master had
 	}
 	d.Told(m, a.Size, a.Mtime, f.attr.Size)
 	f.owner.Committed()
-	d.Unclaim() // the master's view is the newer one, but for what has changed since
+	d.Unclaim() // before Learn: the master's attributes are newer, except for local changes since
 	blocks := f.attr.Blocks
 	if f.Learn(a); f.attr.Blocks != blocks {
-		f.owner.Recounted() // a chunk that was made ahead is gone
+		f.owner.Recounted() // a chunk that was allocated in advance is gone
 	}
 	return nil
 }

@@ -5,9 +5,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Glimpse is the file for a wire.Glimpse: other mounts look at it while W and the leases stay. ok is false unless a
-// program is writing it, and has changed nothing but its bytes. The master then revokes W, which costs little for a file
-// that is closed or at rest, and lets the others cache it.
+// Glimpse answers a wire.Glimpse, which shows size and times to other mounts while this mount keeps W and its chunk
+// leases. ok is false unless a program is writing the file, and has changed only its data. If ok is false the master
+// revokes W, which costs little for a closed or idle file, and lets the other mounts cache it.
 func (f *Inode) Glimpse() (g wire.Glimpsed, ok bool) {
 	p, d := f.owner.Presence(), f.data
 	if !f.writing() || f.caps.Barred() || f.caps.Used(inode.W) || p.Closed || p.Async || d == nil {
@@ -22,7 +22,8 @@ func (f *Inode) Glimpse() (g wire.Glimpsed, ok bool) {
 	return wire.Glimpsed{Ino: f.ino, Size: a.Size, Blocks: a.Blocks, Mtime: a.Mtime, Ctime: a.Ctime}, *f.known && sets == 0 && !kill
 }
 
-// Synced answers a wire.Glimpse with Sync. After a failure the master revokes W, which waits for the data in any case.
+// Synced fsyncs files for a wire.Glimpse with Sync, and lists the successes in the reply. For the other files the
+// master revokes W, which also waits for their data.
 func (m *Mount) Synced(files []*Inode) *wire.GlimpseReply {
 	reply := &wire.GlimpseReply{}
 	for _, f := range files {
@@ -35,7 +36,7 @@ func (m *Mount) Synced(files []*Inode) *wire.GlimpseReply {
 	return reply
 }
 
-// Shown returns the attributes of a reply with what has been written here, if Ahead.
+// Shown returns the attributes to show while Ahead is true: the local ones, merged with the master's a if W is shared.
 func (f *Inode) Shown(a *inode.Attr) inode.Attr {
 	if f.caps.Shared() {
 		return merged(*f.attr, a)
@@ -43,7 +44,7 @@ func (f *Inode) Shown(a *inode.Attr) inode.Attr {
 	return *f.attr
 }
 
-// merged raises the size and times of one writer to what the master has of the others.
+// merged raises the size, blocks and times in own to the master's values in a, which include the other writers.
 func merged(own inode.Attr, a *inode.Attr) inode.Attr {
 	own.Size, own.Blocks = max(own.Size, a.Size), max(own.Blocks, a.Blocks)
 	own.Mtime, own.Ctime = max(own.Mtime, a.Mtime), max(own.Ctime, a.Ctime)

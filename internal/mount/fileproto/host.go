@@ -16,45 +16,45 @@ import (
 // Mount is what the inodes of one mount have in common.
 type Mount struct {
 	Host     Host
-	Life     context.Context // over when the mount has ended
+	Life     context.Context // canceled when the mount has ended
 	Log      *slog.Logger
-	Patience int64 // ns for which an fsync goes on after its routine passes
+	Patience int64 // ns for which an fsync keeps retrying after routinePasses passes
 	Disabled optim.Set
 }
 
 func (m *Mount) ended() bool { return m.Life.Err() != nil }
 
-// Host is the process of a mount. The methods that wait are called without a lock.
+// Host is what the protocol needs from the mount's process. Methods that wait are called without a lock.
 type Host interface {
-	// Call sends a request to the master and waits for the reply, across reconnections. install may be nil. It runs
-	// before any later message of the master is looked at, also if the caller has given up.
+	// Call sends a request to the master and waits for the reply, across reconnections. install, unless nil, runs
+	// before any later message of the master is handled, even if the caller has given up.
 	Call(ctx context.Context, req, reply wire.Message, install func(Call, error)) error
-	// Mark is greater than the number of every call so far.
+	// Mark returns a number above that of every call made so far.
 	Mark() uint64
-	// Alive reports whether the session's lease lasts.
+	// Alive reports whether the session lease is still valid.
 	Alive() bool
 	// Renew pings the master, and renews the lease with the answer.
 	Renew(ctx context.Context) error
-	// SendAsync has the queued async metadata operations sent now.
+	// SendAsync starts sending the queued async operations at once.
 	SendAsync()
-	// AwaitsAsync precedes a wait for them on behalf of ctx.
+	// AwaitsAsync is called before the caller with ctx waits for async operations.
 	AwaitsAsync(ctx context.Context)
 
 	// Go runs do concurrently; false: the mount has ended.
 	Go(do func()) bool
-	// Sleep is for the pause after an error.
+	// Sleep waits for d, or until ctx is done.
 	Sleep(ctx context.Context, d time.Duration)
 	// Now is monotonic, and Wall is what files are stamped with; both in nanoseconds.
 	Now() int64
 	Wall() int64
 
-	// Sync has the replicas of files make durable what they have accepted. It tries once.
+	// Sync asks the replicas of files to make the accepted writes durable. It tries once.
 	Sync(files []*Inode)
-	// Survey finds out for writeback.File.Surveyed how much of the chunks of claimed files is filled.
+	// Survey finds out how much of the chunks of claimed files holds data, for writeback.File.Surveyed.
 	Survey(files []*Inode, how writeback.How)
-	// Invalidate has the kernel drop what revocations make stale, and waits for that.
+	// Invalidate makes the kernel drop what the revocations make stale, and waits until it has.
 	Invalidate(items []*Revocation)
-	// InvalidateChunk has the kernel drop the pages of one chunk of a file, and waits for that.
+	// InvalidateChunk makes the kernel drop the pages of one chunk of a file, and waits until it has.
 	InvalidateChunk(f *Inode, index uint32)
 }
 
@@ -90,40 +90,44 @@ type Monitor interface {
 type Writer interface {
 	// Start starts an effect other than Wake and Bury.
 	Start(*writeback.Effect)
-	// Work carries out the steps of a chunk for a caller that waits for them; see Inode.Step.
+	// Work carries out the write-back steps of a chunk on the caller's goroutine; see Inode.Step.
 	Work(context.Context, *writeback.Chunk)
 	// Notes is how many replicas must keep a wire.Note of the file; 0: the cluster keeps none.
 	Notes() int
-	// Attempt is wire.Acquire.Attempt for W. again: W is asked for on behalf of stranded data.
+	// Attempt returns wire.Acquire.Attempt for a request for W. again: W was lost with dirty data.
 	Attempt(again bool) uint64
-	// Owes reports whether a quota was charged for bytes that the master does not know.
+	// Owes reports whether a quota was charged for bytes that are not yet committed at the master.
 	Owes() bool
-	// Composing precedes the composition of a Commit, Composed may add to it, and Committed follows its success.
+	// Composing is called before the file's entry of a wire.Commit is built, Composed may add to the entry, and
+	// Committed is called after the commit has succeeded.
 	Composing()
 	Composed(wire.CommitFile) wire.CommitFile
 	Committed()
 }
 
-// Cache is the part of an Owner that keeps what the capabilities back, beside the attributes.
+// Cache is the part of an Owner that keeps what is cached under the capabilities, other than the attributes.
 type Cache interface {
-	// Granted follows a grant: taken is what the reply has lent, and gained is what was not held before.
+	// Granted is called after a grant. taken is the capabilities accepted from the reply; gained, the new ones among
+	// them.
 	Granted(taken, gained inode.Rights)
-	// Learned follows attributes from the master. changed: mode or flags are not what they were.
+	// Learned is called after attributes from the master were stored. changed: mode or flags have changed.
 	Learned(changed bool)
-	// Recounted follows a Commit that has changed the number of blocks.
+	// Recounted is called after a Commit that has changed the number of blocks.
 	Recounted()
-	// Revoking follows the begin of a revocation.
+	// Revoking is called when a revocation has begun.
 	Revoking(*Revocation)
-	// Forget drops what only R made good, but for bytes that have arrived.
+	// Forget drops what was valid only under R, except for file data that has already been fetched.
 	Forget()
-	// Outdated drops those. Of a closed file the kernel must drop its pages before a program can reach them again.
+	// Outdated drops the cached file data. If the file is closed, the kernel must drop its pages before a program can
+	// reach them again.
 	Outdated()
-	// Burying precedes the end of an inode, while its dirty data is still there. Buried follows it.
+	// Burying is called before the inode is marked as gone, while it still has its dirty data. Buried is called after.
 	Burying()
 	Buried()
-	// Cutting precedes the request for a smaller or greater size.
+	// Cutting is called before the master is asked to truncate or extend the file.
 	Cutting(size uint64)
-	// Resizing precedes the change of the size after the master has made it, and WasSet follows any answered SetAttr.
+	// Resizing is called after the master has changed the size, before the local size changes. WasSet is called after
+	// any successful SetAttr.
 	Resizing(size uint64)
 	WasSet(*wire.SetAttr)
 	// CutFailed reports a truncation with an unknown outcome. dropped: dirty data behind the new size is gone.
@@ -132,11 +136,11 @@ type Cache interface {
 	ReportOpen() bool
 }
 
-// Presence is what the mount does with an inode outside this package.
+// Presence is the state of an inode that the mount keeps outside this package.
 type Presence struct {
-	Making  bool // the master does not know it yet
-	Async   bool // async metadata operations that name it have no answer
-	Setting bool // some of them change its attributes
+	Making  bool // the async operation that creates the inode is unanswered
+	Async   bool // async operations on the inode are unanswered
+	Setting bool // unanswered async operations change the attributes
 	Dir     bool
 	Closed  bool // no program has it open, or the mount is ending
 	Open    bool // a program has it open
@@ -149,7 +153,7 @@ type Event uint8
 // The events.
 const (
 	Regaining     Event = iota // the mount asks for a lost W
-	Deciding                   // it has the answers, and decides about the stranded data
-	Regained                   // that is written after all
-	CommitRefused              // with the error
+	Deciding                   // the master has answered, and the mount decides about the dirty data of the lost W
+	Regained                   // the dirty data of a lost W is written after all
+	CommitRefused              // the master has refused a commit; Observe gets the error
 )

@@ -30,15 +30,15 @@ type Inode struct {
 	attr  *inode.Attr
 	known *bool
 	dead  *bool
-	data  *writeback.File // nil: it was neither read nor written
-	alone [1]*Inode       // itself, for the calls that take a list
+	data  *writeback.File // nil: the file was neither read nor written
+	alone [1]*Inode       // the Inode itself, for calls that take a list
 
 	cached  cached
 	hold    hold
 	split   *split // nil: there has been no append
 	answers uint32 // counts the revocations that have ended
-	demands uint32 // calls in work for which a shared W would not do
-	share   *share // nil: it has never had one
+	demands uint32 // calls in progress that need an unshared W
+	share   *share // nil: W has never been shared
 }
 
 // Init prepares a zero Inode, which must not be copied afterwards.
@@ -46,13 +46,13 @@ func (f *Inode) Init(m *Mount, owner Owner, ino inode.Ino, s State) {
 	*f = Inode{m: m, owner: owner, ino: ino, caps: s.Caps, attr: s.Attr, known: s.Known, dead: s.Dead, alone: [1]*Inode{f}}
 }
 
-// Attach gives a file its write-back.
+// Attach sets the file's write-back state.
 func (f *Inode) Attach(data *writeback.File) { f.data = data }
 
-// Owner returns the owner of Init. It needs no lock.
+// Owner returns the Owner that was passed to Init. It needs no lock.
 func (f *Inode) Owner() Owner { return f.owner }
 
-// Dispatch starts what package writeback has asked for since the last call.
+// Dispatch starts the effects that package writeback has queued since the last call.
 func (f *Inode) Dispatch() {
 	if f.data == nil {
 		return
@@ -71,7 +71,7 @@ func (f *Inode) Dispatch() {
 	}
 }
 
-// Wait releases the lock until the inode has changed. It fails when ctx or the mount is over.
+// Wait releases the lock until the inode has changed. It fails if ctx is done or the mount has ended.
 func (f *Inode) Wait(ctx context.Context) error {
 	if f.m.ended() {
 		return caller.Ended(f.m.Life)
@@ -84,20 +84,21 @@ func (f *Inode) Wait(ctx context.Context) error {
 	return nil
 }
 
-// block is Wait that only done can interrupt, and a limit other than 0. The caller is not woken for its own changes.
+// block releases the lock until the inode has changed, done is closed or limit, unless 0, has passed. The caller is not
+// woken by its own changes.
 func (f *Inode) block(done <-chan struct{}, limit time.Duration) {
 	f.Dispatch()
 	f.owner.Wait(done, limit)
 }
 
-// call is Host.Call without the lock.
+// call runs Host.Call with the inode's lock released.
 func (f *Inode) call(ctx context.Context, req, reply wire.Message, install func(Call, error)) error {
 	f.owner.Unlock()
 	defer f.owner.Lock()
 	return f.m.Host.Call(ctx, req, reply, install)
 }
 
-// AwaitMade waits until the master knows the inode.
+// AwaitMade waits until the master has answered the async operation that creates the inode.
 func (f *Inode) AwaitMade(ctx context.Context) error {
 	for f.owner.Presence().Making {
 		f.m.Host.SendAsync()
@@ -108,7 +109,7 @@ func (f *Inode) AwaitMade(ctx context.Context) error {
 	return nil
 }
 
-// Bury notes that the inode exists no more.
+// Bury marks the inode as gone, and drops its capabilities, cached data and dirty data.
 func (f *Inode) Bury() {
 	f.owner.Burying()
 	*f.dead, *f.known = true, false
@@ -123,7 +124,7 @@ func (f *Inode) Bury() {
 	f.owner.Wake()
 }
 
-// Closed reports whether no program writes to the file any more.
+// Closed reports whether no program has the file open and no use of W is in progress.
 func (f *Inode) Closed() bool { return f.owner.Presence().Closed && !f.caps.Used(inode.W) }
 
 // Gone reports whether an error means that the inode or the session is no more.

@@ -9,19 +9,20 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// What an fsync would tell the master goes with the last write, where that can be (see package writeback).
+// Where possible, an fsync sends size and mtime as a wire.Note with its last write, instead of committing them at the
+// master (see package writeback).
 
-// Is returns what the master, or the chunkservers, must know of the file as it is.
+// Is returns the file's current size and mtime as a wire.Note.
 func (f *Inode) Is() wire.Note { return wire.Note{Size: f.attr.Size, Mtime: f.attr.Mtime} }
 
-// NoteCopies is how many copies a chunk must have that keeps a note of the file as it is; 0: there must be none, since
-// the master has to learn more than that.
+// NoteCopies returns how many replicas a chunk needs for a wire.Note to replace the commit of an fsync. It returns 0 if
+// no note may be used, as when the master has to learn more than size and mtime.
 func (f *Inode) NoteCopies() int {
 	if !f.Can(inode.W) || *f.dead || f.owner.Presence().Async || f.caps.Barred() {
 		return 0
 	}
 	if f.attr.Mtime > f.attr.Ctime {
-		return 0 // it was set to the future: the next write takes it back
+		return 0 // mtime was set to the future, and the next write will lower it
 	}
 	return f.owner.Notes()
 }
@@ -38,7 +39,8 @@ func (f *Inode) Becomes(set *wire.SetAttr) wire.Note {
 	return is
 }
 
-// Moment is the time of a change of the content: not before what the master may find in a note.
+// Moment returns the mtime for a change of the contents: the current time, but not earlier than any wire.Note that the
+// master may find.
 func (f *Inode) Moment() int64 {
 	now := f.m.Host.Wall()
 	if f.data != nil {
@@ -50,7 +52,7 @@ func (f *Inode) Moment() int64 {
 	return now
 }
 
-// Touch notes that bytes before end have changed under W. The file reaches at least that far.
+// Touch updates size, mtime and ctime after a write under W that ends at offset end.
 func (f *Inode) Touch(end uint64) {
 	a := f.attr
 	f.cached.version = 0
@@ -59,9 +61,9 @@ func (f *Inode) Touch(end uint64) {
 	a.Ctime = max(a.Ctime, a.Mtime)
 }
 
-// endNotes ends the leases of chunks before a change after which the file is as told: if their notes would undo it
-// after the death of this mount, or their bytes would count twice in a quota. The caller has claimed the file and keeps
-// writers out; after an error it is not claimed any more.
+// endNotes ends the file's chunk leases before a change to the size and mtime in is. It does so if their notes would
+// undo the change after a crash of this mount, or if their bytes would count twice in a quota. The caller has claimed
+// the file and keeps writers out; after an error the file is no longer claimed.
 func (f *Inode) endNotes(ctx context.Context, is wire.Note) error {
 	d := f.data
 	for !*f.dead && f.holdsW() && (d.Outgrown(is) || is.Size > f.attr.Size && f.owner.Owes()) {
@@ -74,7 +76,7 @@ func (f *Inode) endNotes(ctx context.Context, is wire.Note) error {
 			return err
 		}
 		err = f.Commit(ctx, writeback.CommitAll)
-		if err != nil && status.CodeOf(err) != status.NoLease { // else W is lost, and the notes with it
+		if err != nil && status.CodeOf(err) != status.NoLease { // NoLease: W is lost, and the notes with it
 			return err
 		}
 		for d.Stranded() || !d.Claim() {

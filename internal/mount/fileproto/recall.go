@@ -8,10 +8,10 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Recall begins to serve a wire.Recall, before any later message of the master is looked at: what it revokes is
-// unusable from here on, or from the end of a minimum hold time. files are the inodes of its items. The caller runs finish
-// concurrently. That delivers what was done under the capabilities, calls answer, and returns when the inodes are usable
-// again.
+// Recall begins to serve a wire.Recall, and must be called before any later message of the master is handled. The
+// revoked capabilities are unusable from now on, or from the end of the file's time slice. files are the inodes of
+// msg.Items. The caller runs finish concurrently: it writes back and commits what was done under the capabilities,
+// calls answer, and returns when the inodes are usable again.
 func (m *Mount) Recall(msg *wire.Recall, files []*Inode, answer func(*wire.RecallReply)) (finish func()) {
 	held := delayer(msg, files)
 	if held == nil {
@@ -23,7 +23,7 @@ func (m *Mount) Recall(msg *wire.Recall, files []*Inode, answer func(*wire.Recal
 	}
 }
 
-// revoke is Recall without a hold. It still waits for the rest of an append: see split.go.
+// revoke is Recall without the wait for a time slice. It still waits for the rest of an append: see split.go.
 func (m *Mount) revoke(msg *wire.Recall, files []*Inode, answer func(*wire.RecallReply)) (finish func()) {
 	began, items := m.Host.Now(), make([]*Revocation, len(files))
 	for i, f := range files {
@@ -47,8 +47,9 @@ func (m *Mount) revoke(msg *wire.Recall, files []*Inode, answer func(*wire.Recal
 	}
 }
 
-// beginRevocation stops new uses, and starts the write-back, so that the files of one wire.Recall are sent while the uses
-// of others end. alone: there are no others to share a Sync with, so the last writes carry the flag instead.
+// beginRevocation stops new uses of the capabilities and starts write-back, so that a file of a wire.Recall is sent
+// while the uses of other files end. If alone is set, no other file could share a sync request, so the last writes
+// carry the sync flag instead.
 func (f *Inode) beginRevocation(item *wire.RecallItem, alone bool) *Revocation {
 	f.EndHold()
 	backed := f.staysBacked(item.Keep)
@@ -65,7 +66,7 @@ func (f *Inode) beginRevocation(item *wire.RecallItem, alone bool) *Revocation {
 	return it
 }
 
-// Deliver tells the master everything that was done under W. Nothing new is written meanwhile.
+// Deliver writes back and commits everything that was done to files under W. Nothing new is written meanwhile.
 func (m *Mount) Deliver(files []*Inode) {
 	items := make([]*Revocation, len(files))
 	for i, f := range files {
@@ -74,7 +75,7 @@ func (m *Mount) Deliver(files []*Inode) {
 	m.run(revoke.Deliver(items), nil)
 }
 
-// run carries out the steps of a machine.
+// run carries out the steps of a revocation, and calls answer at the step revoke.Answer.
 func (m *Mount) run(machine *revoke.Machine[*Inode], answer func()) {
 	for step, items := machine.Next(); step != revoke.Done; step, items = machine.Next() {
 		switch step {
@@ -108,12 +109,12 @@ func (m *Mount) commitAll(files []*Inode) {
 	_ = m.Commit(m.Life, files, writeback.CommitAll)
 	for _, f := range files {
 		f.owner.Lock()
-		_ = f.AwaitMade(m.Life) // until then no Commit can name it
+		_ = f.AwaitMade(m.Life) // no Commit can name a file before the master has created it
 		f.owner.Unlock()
 	}
 }
 
-// advance carries out a step that needs the lock, which is not held.
+// advance carries out a step of the inode's revocation. It takes the inode's lock.
 func (f *Inode) advance(step revoke.Step, it *Revocation) {
 	f.owner.Lock()
 	defer f.owner.Unlock()
@@ -122,7 +123,7 @@ func (f *Inode) advance(step revoke.Step, it *Revocation) {
 			f.m.Host.SendAsync()
 			f.block(nil, 0)
 		} else {
-			_ = f.Wait(f.m.Life) // the view tells that the mount has ended
+			_ = f.Wait(f.m.Life) // if the mount has ended, f.view reports that
 		}
 	}
 	if step == revoke.Forget {
@@ -143,7 +144,7 @@ func (m *Mount) answer(items []*Revocation, began int64, answer func(*wire.Recal
 	for _, it := range items {
 		f := it.Node
 		f.owner.Lock()
-		if it.Wrote || f.hold.right != inode.W { // a writer's hold goes by what it takes to give W back
+		if it.Wrote || f.hold.right != inode.W { // a writer's time slice depends on how long it takes to give W back
 			f.hold.handOver = took
 		}
 		f.caps.Surrender(it.Revocation)
@@ -164,14 +165,15 @@ func (m *Mount) answer(items []*Revocation, began int64, answer func(*wire.Recal
 	}
 }
 
-// EndRevocation makes the inode usable again, for the calls from number mark on.
+// EndRevocation makes the inode usable again. Only replies to calls from number mark on can grant the capabilities
+// anew.
 func (f *Inode) EndRevocation(r caps.Revocation, mark uint64) {
 	f.caps.Answered(r, mark)
 	f.answers++
 	f.owner.Wake()
 }
 
-// Confirm keeps of the capabilities only those that the master has confirmed on a new connection.
+// Confirm drops the capabilities that the master has not confirmed on a new connection, and what was cached under them.
 func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
 	f.EndHold()
 	loss := revoke.Confirm(f.view(), kept)
@@ -188,7 +190,7 @@ func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
 	return loss
 }
 
-// forget drops all that only R made good.
+// forget drops all that was valid only under capability R. File data stays if its version is known.
 func (f *Inode) forget() {
 	*f.known = false
 	f.share.end()

@@ -11,7 +11,7 @@ import (
 
 const errorBackoff = time.Second
 
-// regain asks for W again after it was lost with dirty data, and decides whether that is written or given up.
+// regain asks for W again after it was lost with dirty data, and decides whether the data is written or given up.
 func (f *Inode) regain() {
 	d, life, answers := f.data, f.m.Life, f.answers
 	f.owner.Observe(Regaining, nil)
@@ -39,7 +39,7 @@ func (f *Inode) regain() {
 	switch {
 	case Gone(err):
 		f.Bury()
-	case Forbidden(err): // it was made immutable meanwhile, or the rule of the credential has changed
+	case Forbidden(err): // the file was made immutable meanwhile, or the credential's rule has changed
 		f.denied(err)
 	case err != nil:
 		f.m.Log.Info("waiting for the capability to write", "inode", uint64(f.ino), "err", err)
@@ -59,7 +59,8 @@ func (f *Inode) regain() {
 	}
 }
 
-// denied ends the stranding of a file that may no longer be written. That is a loss, unless the master has all of it.
+// denied gives up the dirty data of a file whose lost W the master refuses to grant again. The data counts as lost,
+// unless the master already has all of it.
 func (f *Inode) denied(refusal error) {
 	d, losses := f.data, f.data.Losses()
 	var reply wire.AttrReply
@@ -70,11 +71,11 @@ func (f *Inode) denied(refusal error) {
 	if !answered || !d.Resign(f.attr, &reply.Attr) {
 		d.DeniedW(refusal)
 	}
-	*f.known = false // a reader may have kept the size and time of what is given up
+	*f.known = false // the cached attributes may have the size and mtime of the discarded data
 }
 
-// regained decides about stranded data, and reports whether it is written. A sharer has not seen all that others had
-// written before it lost W, so the master says whether the file has changed since.
+// regained decides about data that was dirty when W was lost, and reports whether it will be written. Under a shared W
+// the mount has not seen all writes of the others, so the master's reply says whether the file has changed since.
 func (f *Inode) regained(reply *wire.AttrReply, there bool) bool {
 	a := &reply.Attr
 	shared := reply.Unchanged && f.share != nil && !f.share.undelivered

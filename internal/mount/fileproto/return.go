@@ -6,19 +6,19 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Verdict is what a mount wants to do with the R and D of an inode that it merely caches.
+// Verdict says whether and how a mount returns capabilities R and D of an inode that it merely caches.
 type Verdict uint8
 
 // The verdicts.
 const (
 	Stay       Verdict = iota
-	GoQuietly          // the kernel believes no attributes or names of the inode
-	GoNotified         // it has to drop them first
+	GoQuietly          // return them; the kernel has no valid attributes or names of the inode
+	GoNotified         // return them after invalidating the kernel's cache of the inode
 )
 
-// Return gives R and D back without being asked, and returns when the master has answered. judge runs under the lock of
-// each inode that nothing uses. Until the answer the capabilities count as revoked: a request that leaves before the
-// Release finds them still granted, and its reply would bring them again.
+// Return gives capabilities R and D back unasked, and returns when the master has answered. judge runs under the lock
+// of each unused inode. Until the answer the capabilities count as revoked: a request that is sent before the
+// wire.Release finds them still granted, and its reply would bring them again.
 func (m *Mount) Return(files []*Inode, judge func(*Inode) Verdict) {
 	var items, notified []*Revocation
 	for _, f := range files {
@@ -44,7 +44,7 @@ func (m *Mount) Return(files []*Inode, judge func(*Inode) Verdict) {
 		it.Node.owner.Unlock()
 		req.Rights[i] = wire.Held{Ino: it.Ino, Rights: inode.R | inode.D}
 	}
-	_ = m.Host.Call(m.Life, req, &wire.Empty{}, func(Call, error) { // after an error the master revokes them some day
+	_ = m.Host.Call(m.Life, req, &wire.Empty{}, func(Call, error) { // on error, the master revokes them later
 		mark := m.Host.Mark()
 		for _, it := range items {
 			it.Node.owner.Lock()

@@ -11,22 +11,22 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// WState is how far the capability W is.
+// WState is the state of an inode's capability W.
 type WState uint8
 
 // The states of W. A write begins at once in WLent, asks the master in WAbsent and WLapsed, and else waits.
 const (
 	WAbsent    WState = iota
 	WAsked            // an Acquire is in flight
-	WLent             // it may be used
-	WLapsed           // it is held, but the session's lease has run out or the attributes are unknown
-	WRevoked          // the master waits for it: uses that have begun go on, and what they wrote is delivered
-	WBarred           // a truncation has the file for itself
-	WReturning        // a Commit in flight gives it back
-	WStranded         // it was lost with dirty data, which Regain writes after all or gives up
+	WLent             // W may be used
+	WLapsed           // W is held, but the session lease has expired or the attributes are unknown
+	WRevoked          // W is being revoked: uses that have begun go on, and their writes are committed
+	WBarred           // a truncation excludes all other uses
+	WReturning        // a Commit in flight gives W back
+	WStranded         // W was lost with dirty data, which regain either writes after all or gives up
 )
 
-// W returns the state of W for a caller that needs it alone. A shared one is WLapsed.
+// W returns the state of capability W for a caller that needs it unshared. A shared W counts as WLapsed.
 func (f *Inode) W() WState { return f.stateFor(inode.W) }
 
 // stateFor returns the state of W for a use as inode.W or as inode.S.
@@ -59,7 +59,7 @@ var phaseOfW = [...]caps.Phase{
 	WBarred: caps.Barred, WReturning: caps.Revoked, WStranded: caps.Revoked,
 }
 
-// Phase is how far capability r is for a caller that wants to use it.
+// Phase returns the state of capability r for a caller that wants to use it.
 func (f *Inode) Phase(r inode.Rights) caps.Phase {
 	if r == inode.W || r == inode.S {
 		return phaseOfW[f.stateFor(r)]
@@ -79,13 +79,13 @@ func (f *Inode) writing() bool {
 // Can reports whether capability r may be used now.
 func (f *Inode) Can(r inode.Rights) bool { return f.caps.May(r) && f.m.Host.Alive() }
 
-// holdsW reports whether W is there for work that began under it.
+// holdsW reports whether the mount still has capability W for work that has begun, as during a revocation.
 func (f *Inode) holdsW() bool { return f.caps.Holds(inode.W) }
 
-// Grant takes the capabilities that the reply to call number num has brought.
+// Grant installs the capabilities lent by the reply to call number num.
 func (f *Inode) Grant(num uint64, lent, asked inode.Rights) {
 	if f.caps.Shared() && lent&inode.SharedW == inode.W && asked != 0 && f.caps.Fresh(num) {
-		if f.dropW(); !f.data.Stranded() { // the master has ended it without a revocation
+		if f.dropW(); !f.data.Stranded() { // the master has ended the shared W without a revocation
 			f.data.LostW()
 		}
 	}
@@ -98,7 +98,7 @@ func (f *Inode) Grant(num uint64, lent, asked inode.Rights) {
 	f.owner.Granted(taken, taken&^had)
 }
 
-// dropW gives up a W that the master does not count. A shared one leaves no R.
+// dropW drops a W that the master no longer records. A shared W leaves no R, so the cached attributes are dropped, too.
 func (f *Inode) dropW() {
 	shared := f.caps.Shared()
 	if f.caps.Drop(inode.W); shared {
@@ -106,19 +106,20 @@ func (f *Inode) dropW() {
 	}
 }
 
-// Ahead reports whether the attributes here may be newer than the master's, as until a revocation of W is answered.
+// Ahead reports whether the local attributes may be newer than the master's. They may be while the mount has W, up to
+// its answer to a revocation.
 func (f *Inode) Ahead() bool { return *f.known && f.data != nil && f.holdsW() }
 
-// Learn takes over attributes that the master has sent, but for what was changed here. It does so after the lease has
-// run out, too: that may be renewed, and no revocation tells of a change of the mount's own.
+// Learn stores attributes from the master, but keeps local changes. It does so even after the session lease has
+// expired: the lease may be renewed, and no revocation reports the mount's own changes.
 func (f *Inode) Learn(a *inode.Attr) {
 	if (f.caps.May(inode.R) || f.Ahead()) && (!*f.known || a.Gen >= f.attr.Gen && !f.owner.Presence().Async) {
 		f.learn(a)
 	}
 }
 
-// learn is Learn for attributes that count. Under a shared W they may have sizes and times that other writers have only
-// shown, and this mount must not commit.
+// learn is Learn without the check that the attributes may be cached. Under a shared W it keeps the local size and
+// mtime: a may include uncommitted values of other writers, which this mount must not commit.
 func (f *Inode) learn(a *inode.Attr) {
 	if a.Kind != inode.Dir {
 		f.validate(a)
@@ -127,12 +128,12 @@ func (f *Inode) learn(a *inode.Attr) {
 	*f.known, *attr = true, *a
 	attr.Version = 0 // local changes would outdate it
 	if d := f.data; d != nil {
-		if !shown && !f.holdsW() && f.share == nil { // a reader may come before regain, which alone can judge a sharer
+		if !shown && !f.holdsW() && f.share == nil { // a reader may come before regain, which decides if W was shared
 			d.Supersede(&local, a)
 		}
 		if shown && f.caps.Shared() || !d.Learn(a.Size, a.Mtime, shown) {
 			if attr.Size, attr.Mtime = local.Size, local.Mtime; d.Stranded() && !f.caps.Shared() {
-				attr.Size = max(local.Size, a.Size) // a former sharer has had only a lower bound
+				attr.Size = max(local.Size, a.Size) // under a shared W the local size was only a lower bound
 			}
 			attr.Ctime, attr.Blocks = max(local.Ctime, a.Ctime), max(local.Blocks, a.Blocks)
 			sets, kill := d.Local()
@@ -142,7 +143,7 @@ func (f *Inode) learn(a *inode.Attr) {
 			}
 			attr.Take(sets, &local)
 		}
-		if d.MayHoleAny() { // the master does not know better than the estimate
+		if d.MayHoleAny() { // the master's count is no better than the local estimate
 			attr.Blocks = local.Blocks
 		}
 	}
@@ -184,7 +185,7 @@ func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
 	}
 }
 
-// Leave ends a use of Enter.
+// Leave ends a use of capability r that Enter has counted.
 func (f *Inode) Leave(r inode.Rights) {
 	f.caps.Unuse(r)
 	if f.hold.Limit() != 0 {
@@ -201,9 +202,9 @@ const (
 	retryMost  = 32 * time.Millisecond
 )
 
-// awaitRetry waits until it makes sense to repeat an Acquire that has brought nothing. The master answers so while it
-// waits for this mount's answer to a revocation, which may not have arrived yet. answers is the count from before the
-// Acquire. A master of 0.4.0 has other reasons, whose end it does not announce; for those there is the limit.
+// awaitRetry waits before the repetition of an Acquire that was granted nothing. The master grants nothing while it
+// waits for this mount's answer to a revocation, which may not have arrived yet. answers is f.answers from before the
+// Acquire. limit bounds the wait, since a master of 0.4.0 also refuses for reasons whose end it does not announce.
 func (f *Inode) awaitRetry(ctx context.Context, answers uint32, limit time.Duration) {
 	host := f.m.Host
 	if !host.Alive() && f.renew(ctx) == nil && host.Alive() {
@@ -219,15 +220,15 @@ func (f *Inode) awaitRetry(ctx context.Context, answers uint32, limit time.Durat
 	}
 }
 
-// renew is Host.Renew without the lock.
+// renew runs Host.Renew with the inode's lock released.
 func (f *Inode) renew(ctx context.Context) error {
 	f.owner.Unlock()
 	defer f.owner.Lock()
 	return f.m.Host.Renew(ctx)
 }
 
-// Acquire asks the master for r once. When it is granted, a use is counted before a revocation that follows at once
-// can take it away again, so that all mounts that contend for a file get on.
+// Acquire asks the master for capability r once. If r is granted, it counts a use before any revocation can begin, so
+// that all mounts that contend for a file make progress.
 func (f *Inode) Acquire(ctx context.Context, r inode.Rights) (got bool, err error) {
 	return f.acquire(ctx, r, false)
 }
@@ -275,8 +276,8 @@ func (f *Inode) sleep(ctx context.Context, d time.Duration) {
 	f.m.Host.Sleep(ctx, d)
 }
 
-// request returns the Acquire for a use as r, and what it asks for. While another call needs more, a shared W would
-// only be revoked again.
+// request returns the capability to ask for and the wire.Acquire, for a use as r. It asks for an unshared W while
+// another call needs one, since a shared W would only be revoked again.
 func (f *Inode) request(r inode.Rights) (inode.Rights, *wire.Acquire) {
 	switch {
 	case r == inode.R:

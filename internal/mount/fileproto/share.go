@@ -18,16 +18,16 @@ import (
 // never less than what the master had at the last Commit. All other uses of the file acquire R or W, for which the master
 // revokes the shared W of this mount, too.
 
-// share is what a mount keeps for a shared W. Times are monotonic, but for earliest.
+// share is a file's state under a shared W. Times are monotonic, except for earliest.
 type share struct {
 	chunks map[uint32]*chunkLock // by index
-	last   uint32                // the chunk that a program has come to last
+	last   uint32                // the chunk that a program last began to write
 	rested int64                 // when EndHold was called
 
-	undelivered bool // a chunk was handed over while data was stranded, of which wire.AttrReply.Unchanged knows nothing
+	undelivered bool // a chunk was handed over with dirty data of a lost W; wire.AttrReply.Unchanged misses that
 
-	// earliest is the least mtime of a write. So each one shows in the file's mtime, whatever the clocks say, and a former
-	// owner of the chunk cannot take the file for unchanged.
+	// earliest is the lowest mtime for a write. It makes each write raise the file's mtime, whatever the clocks say, so
+	// that a former owner of the chunk cannot take the file for unchanged.
 	earliest int64
 }
 
@@ -35,9 +35,9 @@ type share struct {
 type chunkLock struct {
 	owned    bool
 	asking   bool   // a writer waits for the master's answer, or has yet to see it
-	yielding int    // revocations whose hold is over
-	used     int64  // when a program has last come to it
-	at       uint32 // and where
+	yielding int    // revocations of the chunk in progress, past their time slice
+	used     int64  // when a program last wrote to the chunk
+	at       uint32 // the offset of the last write in the chunk
 }
 
 func (s *share) lock(index uint32) *chunkLock {
@@ -49,14 +49,14 @@ func (s *share) lock(index uint32) *chunkLock {
 	return k
 }
 
-// tidy drops a lock that says nothing.
+// tidy deletes the lock of a chunk that is not owned, requested or being handed over.
 func (s *share) tidy(index uint32, k *chunkLock) {
 	if !k.owned && !k.asking && k.yielding == 0 && s.chunks[index] == k {
 		delete(s.chunks, index)
 	}
 }
 
-// end follows the loss of a shared W. s may be nil.
+// end gives up all chunks after the loss of a shared W. s may be nil.
 func (s *share) end() {
 	if s == nil {
 		return
@@ -75,7 +75,8 @@ func (f *Inode) sharing() *share {
 	return f.share
 }
 
-// beginShare follows the answer to an Acquire, which has the master's own attributes. It may have granted W anew.
+// beginShare resets the chunk locks after an Acquire was answered with a shared W, which may be a new grant. a is the
+// master's own attributes.
 func (f *Inode) beginShare(a *inode.Attr) {
 	f.sharing().end()
 	if f.share.undelivered = false; !*f.known {
@@ -92,11 +93,11 @@ func (f *Inode) MayWrite(index uint32) bool {
 	return k != nil && k.owned && f.Can(inode.S)
 }
 
-// shareTries is how often a write loses a shared W while it waits for its chunk, before it takes W alone.
+// shareTries is how often a write may fail to get its chunk under a shared W, before it asks for an unshared W.
 const shareTries = 3
 
-// EnterAt is Enter of W for a write at off. If W is shared then, the write must end with that chunk, and be made before
-// the lock is released.
+// EnterAt is Enter of W for a write at off. If W is shared on return, the write must stay within the chunk at off, and
+// be made before the inode's lock is released.
 func (f *Inode) EnterAt(ctx context.Context, off uint64) error {
 	index := uint32(off / chunk.Size)
 	for tries := 0; tries < shareTries; {
@@ -109,7 +110,7 @@ func (f *Inode) EnterAt(ctx context.Context, off uint64) error {
 			k.used = f.m.Host.Now()
 			return nil
 		}
-		if f.caps.Unuse(inode.W); f.caps.Revoking(inode.W) { // that must not wait for another mount
+		if f.caps.Unuse(inode.W); f.caps.Revoking(inode.W) { // a revocation must not wait for another mount
 			f.owner.Wake()
 		}
 		if k.asking || k.yielding > 0 {
@@ -153,7 +154,8 @@ func (f *Inode) acquireChunk(ctx context.Context, index uint32, k *chunkLock) (g
 	return got, err
 }
 
-// YieldChunk serves a wire.RecallChunk, and returns when that can be answered. The lock is not held.
+// YieldChunk hands a chunk over for a wire.RecallChunk, and returns when the master can be answered. It takes the
+// inode's lock.
 func (f *Inode) YieldChunk(m *wire.RecallChunk) {
 	index := m.Index
 	f.owner.Lock()
@@ -176,13 +178,13 @@ func (f *Inode) YieldChunk(m *wire.RecallChunk) {
 	f.owner.Wake()
 }
 
-// Mounts that write interleaved blocks get on only if each writes all its blocks of a chunk in one turn, and the next
-// chunk while another mount has this one. So a time slice is extended while the writes move on through the chunk, for
-// as long as the master has patience, and while they wait for the line.
+// Mounts that write interleaved blocks make progress only if each writes all its blocks of a chunk in one turn, and
+// then the next chunk while another mount has this one. So a time slice is extended while the writes advance through
+// the chunk, up to wire.RecallChunk.Patience, and while they wait for room in the write buffer.
 const (
-	holdCrossing = int64(10 * time.Second)     // in which they would cross the chunk, at the least pace that counts
-	holdPaced    = int64(3 * time.Second)      // the most for the line, which then takes as long for any hand-over
-	holdLag      = int64(2 * time.Millisecond) // for which a busy program may wait for a processor
+	holdCrossing = int64(10 * time.Second)     // the extension for advancing through a whole chunk
+	holdPaced    = int64(3 * time.Second)      // the most for a full write buffer, which slows any hand-over as much
+	holdLag      = int64(2 * time.Millisecond) // how long a busy program may wait for a processor
 )
 
 // holdChunk waits for the end of the time slice of a chunk. What is written meanwhile is sent at once.
@@ -191,7 +193,7 @@ func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 	slice, looked, paced := timeslice.Begin(began, f.hold.handOver, holdLag), began, int64(0)
 	for ; k.owned && !f.over(); f.sleep(f.m.Life, time.Duration(timeslice.IdleLeast)) {
 		now, w, here := f.m.Host.Now(), f.data.Chunk(index), s.last == index
-		if k.asking { // the write for which it was granted comes first
+		if k.asking { // the write for which the chunk was granted comes first
 			continue
 		}
 		if f.m.Disabled.Has(optim.ChunkSlices) {
@@ -215,8 +217,8 @@ func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 	}
 }
 
-// deliverChunk makes a chunk durable, and ends its lease by a Commit whose size covers it. Stranded data stays behind:
-// it is given up if another mount writes.
+// deliverChunk makes a chunk durable, and ends its lease by a Commit whose size covers it. Dirty data of a lost W is
+// not sent, and is given up if another mount writes.
 func (f *Inode) deliverChunk(index uint32) {
 	d := f.data
 	for committed := false; d != nil && f.caps.Shared() && !f.over() && !d.Stranded(); {
@@ -225,7 +227,7 @@ func (f *Inode) deliverChunk(index uint32) {
 			d.Yielded(index)
 			return
 		case w != nil && !w.Yield(), !d.Claim():
-			_ = f.Wait(f.m.Life) // over tells that the mount has ended
+			_ = f.Wait(f.m.Life) // if the mount has ended, f.over ends the loop
 		default:
 			f.owner.Unlock()
 			f.m.Host.Survey(f.alone[:], writeback.CommitYielded)

@@ -7,36 +7,37 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// The kernel may split one append into several requests, and marks neither the first nor the last. No other mount must
-// write between them. So a revocation of W that follows an append begins only at the end of a system call. Nothing is
-// asked about that call until there is a revocation. To the master this is a slow network, like a hold.
+// The kernel may split one append into several requests, and marks neither the first nor the last. No other mount may
+// write between these parts. So a revocation of W that follows an append begins only at the end of a system call, which
+// is watched only once there is a revocation. To the master the delay looks like a slow network.
 
 const (
-	partsPause = int64(time.Millisecond) // without a part, after which the call is watched
-	partsApart = int64(2 * time.Second)  // without a part, after which the call counts as over
-	splitMost  = int64(4 * time.Second)  // a revocation is delayed no longer
+	partsPause = int64(time.Millisecond) // time without a part after which the system call is watched
+	partsApart = int64(2 * time.Second)  // time without a part after which the system call counts as over
+	splitMost  = int64(4 * time.Second)  // the longest delay of a revocation
 )
 
 // Syscall is the system call of which an append is a part. The calls that append to one file do not overlap.
 type Syscall interface {
-	// Whole reports whether the part, which is in work, is surely the call's only one.
+	// Whole reports whether the part in progress is surely the system call's only one.
 	Whole() bool
-	// Watch begins to wait for the end of the call that is under way on the file, if any, or of a later one.
-	// done is closed then. While a part is in work, ended reports exactly whether that was before this part.
+	// Watch begins to wait for the end of the system call that is appending to the file, if any, or of a later one.
+	// done is closed at that end. While a part is in progress, ended reports exactly whether the end came before the
+	// part.
 	Watch() (done <-chan struct{}, ended func() bool)
 }
 
 // split is an append of which more parts may come.
 type split struct {
-	call    Syscall     // of the last part; nil: it has ended
+	call    Syscall     // of the last part; nil: the system call has ended
 	last    int64       // when a part last began or ended
-	working int         // parts in work
+	working int         // parts in progress
 	wanted  int         // revocations that wait
-	ended   func() bool // of the Watch; nil: there is none
-	round   int         // counts the ends of waits, after which a Watch is void
+	ended   func() bool // from Syscall.Watch; nil: no call is watched
+	round   int         // counts finished waits, so that a Watch from an earlier one is ignored
 }
 
-// BeginPart precedes an append, and its request for W. It reports whether a revocation waits for the append.
+// BeginPart is called before each part of an append asks for W. It reports whether a revocation waits for the append.
 func (f *Inode) BeginPart(call Syscall) (urgent bool) {
 	if s := f.split; s != nil && s.wanted > 0 {
 		f.yieldBetweenCalls(s, call)
@@ -50,7 +51,7 @@ func (f *Inode) BeginPart(call Syscall) (urgent bool) {
 	return s.wanted > 0
 }
 
-// yieldBetweenCalls lets the revocations begin if a part is known to be the first of its call.
+// yieldBetweenCalls lets waiting revocations begin if the new part is known to be the first of its system call.
 func (f *Inode) yieldBetweenCalls(s *split, call Syscall) {
 	if s.call != nil {
 		ended := s.ended
@@ -68,7 +69,7 @@ func (f *Inode) yieldBetweenCalls(s *split, call Syscall) {
 	}
 }
 
-// EndPart follows the append.
+// EndPart ends the part of an append that BeginPart began.
 func (f *Inode) EndPart() {
 	s := f.split
 	s.working--
@@ -77,7 +78,7 @@ func (f *Inode) EndPart() {
 	}
 }
 
-// EndSplit notes that the last append is complete. It is for calls that the kernel does not run beside an append.
+// EndSplit records that the last append is complete. It is for operations that the kernel never runs during an append.
 func (f *Inode) EndSplit() {
 	if s := f.split; s != nil {
 		if s.call = nil; s.wanted > 0 {
@@ -93,7 +94,8 @@ func (f *Inode) splits(item *wire.RecallItem) bool {
 		(s.working > 0 || f.m.Host.Now()-s.last < partsApart)
 }
 
-// awaitCall waits until a revocation may begin, which it must before the lock is released.
+// awaitCall waits until a revocation cannot split an append, or until the time until. The caller must begin the
+// revocation before it releases the lock.
 func (f *Inode) awaitCall(item *wire.RecallItem, until int64) {
 	s := f.split
 	s.wanted++
@@ -115,7 +117,7 @@ func (f *Inode) awaitCall(item *wire.RecallItem, until int64) {
 	}
 }
 
-// watchCall has the split ended with its call.
+// watchCall arranges for EndSplit to be called when the appending system call ends, if a revocation waits.
 func (f *Inode) watchCall(s *split) {
 	if s.call == nil || s.wanted == 0 || s.ended != nil {
 		return

@@ -7,8 +7,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Step puts the next step of a chunk into s, and carries it out unless it involves chunkservers: Send, Probe and the
-// steps of a stripe are left to the caller. false: there was none, and the work is over.
+// Step stores the next write-back step of a chunk in s, and carries it out unless it involves chunkservers: Send, Probe
+// and the steps of a stripe are left to the caller. It returns false if no step is left.
 func (f *Inode) Step(w *writeback.Chunk, s *writeback.Step) bool {
 	host := f.m.Host
 	f.Dispatch() // the outcome of the last step may have buried the inode
@@ -35,13 +35,13 @@ func (f *Inode) Step(w *writeback.Chunk, s *writeback.Step) bool {
 	return true
 }
 
-// over reports whether the inode or the mount is no more.
+// over reports whether the inode is gone or the mount has ended.
 func (f *Inode) over() bool { return *f.dead || f.m.ended() }
 
 // askLease asks for the write lease of a chunk.
 func (f *Inode) askLease(w *writeback.Chunk, s *writeback.Step) {
 	if f.owner.Presence().Making {
-		_ = f.Wait(f.m.Life) // the answer to its Make brings the lease
+		_ = f.Wait(f.m.Life) // the reply to the file's wire.Make brings the lease
 		return
 	}
 	var reply wire.LeaseReply

@@ -119,7 +119,8 @@ func (f *Inode) Fsync(ctx context.Context, datasync bool) error {
 	}
 }
 
-// SyncOthers follows Fsync, and has other mounts make durable what they have written. Those that share W go on.
+// SyncOthers is called after Fsync, and has other mounts make their writes to the file durable. Mounts that share W
+// keep it.
 func (f *Inode) SyncOthers(ctx context.Context) error {
 	switch {
 	case f.caps.Shared(), f.caps.Held() == 0 && f.share != nil:
@@ -196,7 +197,7 @@ func (f *Inode) FlushDurable(ctx context.Context) error {
 // durable reports whether the writes up to stamp are on the disks of all replicas, or the file is gone.
 func (f *Inode) durable(stamp uint64) bool { return *f.dead || f.data.Durable(stamp) }
 
-// timesCommit is a Commit beside a flush.
+// timesCommit is a Commit of a file's times that runs in parallel with the write-back of an fsync.
 type timesCommit struct {
 	done bool
 	err  error

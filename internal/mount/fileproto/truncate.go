@@ -8,9 +8,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Set carries out a SetAttr that sets the size or times of a file that may have dirty data. What lies behind the new
-// size is dropped, nothing is in flight while the master cuts, and no Commit can tell the old size afterwards. answered
-// gets the master's attributes with the lock held, and passes them to Learn.
+// Set carries out a SetAttr of the size or times of a file that may have dirty data. Data beyond the new size is
+// dropped, no write is in flight while the master truncates, and no later Commit reports the old size. answered is
+// called with the master's attributes and the lock held, and must pass them to Learn.
 func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, *inode.Attr)) error {
 	d := f.data
 	f.demands++
@@ -22,7 +22,7 @@ func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, 
 		d.Unclaim()
 		return status.Perm
 	}
-	if cuts(set) || f.holdsW() { // what is written meanwhile may leave notes
+	if cuts(set) || f.holdsW() { // concurrent writes could leave a wire.Note that undoes the change
 		f.EndHold()
 		f.EndSplit()
 		f.caps.Bar()
@@ -36,7 +36,7 @@ func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, 
 				return err
 			}
 		}
-		ctx = context.WithoutCancel(ctx) // half a cut is none
+		ctx = context.WithoutCancel(ctx) // a truncation must not stop halfway
 		d.Unnote()
 		is := f.Becomes(set)
 		if f.holdsW() {
@@ -49,8 +49,8 @@ func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, 
 	return f.sendSet(ctx, set, answered)
 }
 
-// claimToSet claims a file whose W is not shared, nor about to be. Stranded data is decided about first: size and time at
-// the master tell whether another mount has changed the file.
+// claimToSet claims the file for Set, once its W is neither shared nor being requested. It first waits for the decision
+// about dirty data of a lost W, which needs the master's size and mtime to detect changes by other mounts.
 func (f *Inode) claimToSet(ctx context.Context) error {
 	for d := f.data; ; {
 		busy := f.caps.Barred() || f.owner.Presence().Async || d.Stranded() || f.caps.Asking(inode.W)
@@ -73,7 +73,7 @@ func (f *Inode) claimToSet(ctx context.Context) error {
 
 func cuts(set *wire.SetAttr) bool { return set.Valid&wire.SetSize != 0 }
 
-// sendSet is the second half of Set. It ends the claim.
+// sendSet sends the SetAttr for Set, applies the answer and unclaims the file.
 func (f *Inode) sendSet(ctx context.Context, set *wire.SetAttr, answered func(Call, *inode.Attr)) error {
 	d := f.data
 	shrinks, dirty := cuts(set) && set.Size < f.attr.Size, !d.Durable(d.Stamp())
@@ -94,7 +94,7 @@ func (f *Inode) sendSet(ctx context.Context, set *wire.SetAttr, answered func(Ca
 		}
 		d.Unclaim()
 		switch code := status.CodeOf(err); {
-		case !cuts(set), code == status.Perm: // its flags have come in between, and with them all was sent
+		case !cuts(set), code == status.Perm: // Perm: the flags changed meanwhile, after all data was sent
 		case code == status.QuotaExceeded && !shrinks, code == status.ReadOnly && !dirty: // nothing has changed
 		default:
 			f.owner.CutFailed(err, shrinks && dirty)
@@ -122,7 +122,7 @@ func (f *Inode) cutTo(ctx context.Context, size uint64) error {
 	return nil
 }
 
-// wasSet takes over the answer to a SetAttr, and ends the claim.
+// wasSet applies the reply to a SetAttr, and unclaims the file.
 func (f *Inode) wasSet(k Call, set *wire.SetAttr, reply *wire.AttrReply) {
 	d, a := f.data, &reply.Attr
 	f.Grant(k.Num(), reply.Rights, 0)
@@ -130,11 +130,11 @@ func (f *Inode) wasSet(k Call, set *wire.SetAttr, reply *wire.AttrReply) {
 		d.Resized(set.Size)
 		f.owner.Resizing(set.Size)
 		f.attr.Size, f.attr.Mtime = set.Size, a.Mtime
-		d.WasCut(f.m.Host.Now(), set.Size, a.Size, a.Mtime) // also if it grows: the master cuts what is leased all the same
+		d.WasCut(f.m.Host.Now(), set.Size, a.Size, a.Mtime) // also for growth: the master cuts leased chunks then, too
 	} else if set.Valid&(wire.SetMtime|wire.SetMtimeNow) != 0 {
 		f.attr.Mtime = a.Mtime
 		d.Timed(a.Mtime)
 	}
 	f.owner.WasSet(set)
-	d.Unclaim() // the reply is newer than what is here, but for what is still changed
+	d.Unclaim() // the reply is newer than the local attributes, except for uncommitted changes
 }

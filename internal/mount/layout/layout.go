@@ -14,12 +14,13 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// GoneFor is how long readers keep trying a chunk that is Gone but not Lost, in nanoseconds: its disk may come back.
+// GoneFor is how long readers keep trying a chunk that has no replica (wire.ChunkLoc.Gone) but is not readplan.Lost, in
+// nanoseconds: its disk may come back.
 const GoneFor = 30e9
 
-// Writer is the write-back state of the same file.
+// Writer is the write-back state of the file whose chunks a Cache locates.
 type Writer interface {
-	// Writing describes a chunk. It is the zero Write for one that this mount does not write.
+	// Writing returns the writer's view of a chunk, or the zero Write if this mount does not write the chunk.
 	Writing(index uint32) Write
 }
 

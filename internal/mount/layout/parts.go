@@ -6,8 +6,8 @@ import "github.com/varvefs/varve/wire"
 // master knows where they are, but only the writer knows the overlay and which bytes count. So K and Parts are taken
 // from the master's answer, and all else from the lease.
 
-// Ticket stands for one list of parts that the master has sent. Lists are never changed, and copies of a wire.Stripe
-// share theirs.
+// Ticket identifies one list of a stripe's parts that the master has sent, by its address. Lists are never changed, and
+// copies of a wire.Stripe share theirs.
 type Ticket struct {
 	index uint32
 	first *wire.Part
@@ -22,13 +22,13 @@ func ticketOf(index uint32, s *wire.Stripe) Ticket {
 
 // leasedParts is what is known about the parts of a leased chunk beyond what the lease says.
 type leasedParts struct {
-	of    Ticket       // the lease's list; when that is another, as after a SealStripe, nothing here counts
+	of    Ticket       // the lease's list; if the lease gets another, as by a SealStripe, the other fields are void
 	newer *wire.Stripe // nil: the lease's list is the newest
 	gone  bool         // ChunkLoc.Gone, as it came with newer
-	stale bool         // a read has found the newest list wanting
+	stale bool         // a read with the newest list has failed
 }
 
-// partsOf returns what is known beyond the location of a lease.
+// partsOf returns what the cache has learned about a leased chunk's parts since the lease's own list.
 func (c *Cache) partsOf(index uint32, lease *wire.ChunkLoc) leasedParts {
 	t := ticketOf(index, lease.Stripe)
 	if known := c.parts[index]; known.of == t {
@@ -47,7 +47,7 @@ func (c *Cache) withNewestParts(index uint32, lease wire.ChunkLoc) wire.ChunkLoc
 	return lease
 }
 
-// invalidateParts notes that the parts of loc did not serve, unless newer ones are known.
+// invalidateParts marks the parts of loc as stale after a failed read, unless newer ones are known.
 func (c *Cache) invalidateParts(loc, lease *wire.ChunkLoc) {
 	newest := c.withNewestParts(loc.Index, *lease)
 	if ticketOf(loc.Index, newest.Stripe) != ticketOf(loc.Index, loc.Stripe) {
@@ -73,7 +73,7 @@ func (c *Cache) StaleParts(index uint32) (Ticket, bool) {
 }
 
 // LearnParts takes the parts of a leased chunk from the master's answer. It ignores an answer that may be older than
-// the lease's list: that may name a stripe which this mount has replaced.
+// the lease's list, since the answer may name a stripe that this mount has replaced.
 func (c *Cache) LearnParts(t Ticket, answer []wire.ChunkLoc) {
 	w := c.writing(t.index)
 	known, ok := c.parts[t.index]

@@ -56,7 +56,7 @@ func headerOf(extent []byte) *extentHeader { return (*extentHeader)(unsafe.Point
 type File struct {
 	file    *os.File // nil: the tables are on the heap
 	head    *header
-	extents [][]byte // that Open has found
+	extents [][]byte // found by Open
 
 	mu       sync.Mutex
 	mappings [][]byte
@@ -145,7 +145,8 @@ func load(file *os.File, end uint64, sharing int) (*File, error) {
 	return f, nil
 }
 
-// Err says whether the next process will refuse the file. A table that cannot grow there goes on in the heap.
+// Err returns an error if the next process will refuse the file, because the file could not grow and a table has
+// continued on the heap.
 func (f *File) Err() error {
 	if atomic.LoadUint32(&f.head.incomplete) != 0 {
 		return errIncomplete

@@ -35,11 +35,11 @@ type Table[T any] struct {
 
 	mu    sync.Mutex
 	slots []*slot[T]
-	fresh []slot[T] // follow slots, and were never used
+	fresh []slot[T] // never used; their indexes follow those of slots
 	free  []uint32
 }
 
-// NewTable returns the table with this number, with the records that it has. Call it once for each.
+// NewTable returns table number id of f, with its existing records. Call it once for each id.
 func NewTable[T any](f *File, id uint32) (*Table[T], error) {
 	t := &Table[T]{file: f, id: id}
 	if typ := reflect.TypeFor[T](); !flat(typ) || t.slotSize() > unit-extentHeaderSize {
@@ -87,7 +87,7 @@ func (t *Table[T]) slotsOf(extent []byte) []slot[T] {
 	return unsafe.Slice((*slot[T])(unsafe.Pointer(&extent[extentHeaderSize])), (len(extent)-extentHeaderSize)/t.slotSize())
 }
 
-// Add stores a record, and returns where it is until Remove.
+// Add stores a record, and returns its key and address, which are valid until Remove.
 func (t *Table[T]) Add(record T) (Key, *T) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +163,7 @@ func (t *Table[T]) Dump(w io.Writer, name string) {
 	}
 }
 
-// Only returns the record of a table that has one, and adds a zero one to an empty table.
+// Only returns the record of a single-record table. If the table is empty, it first adds a zero record.
 func (t *Table[T]) Only() *T {
 	for _, record := range t.All() {
 		return record

@@ -15,9 +15,9 @@ type Change interface{ OnceOf() *wire.Once }
 type Call[K any, C comparable] struct {
 	Owner  K
 	Req    wire.Message
-	Num    uint64 // order of making; set by Begin
-	conn   C      // on which it was last sent
-	Queued bool   // it is an async operation, and has its request ID from Number
+	Num    uint64 // grows with each call; set by Begin
+	conn   C      // the connection on which the call was last sent
+	Queued bool   // an async operation, which already has its request ID from Number
 }
 
 // Sent reports whether a master may know of the call.
@@ -42,13 +42,13 @@ func (m *Machine[K, C]) Number(c Change) {
 	*c.OnceOf() = wire.Once{Seq: m.lastSeq}
 }
 
-// SkipTo has request IDs go on behind seq. All before count as answered.
+// SkipTo makes request IDs continue after seq. IDs up to seq count as answered.
 func (m *Machine[K, C]) SkipTo(seq uint64) {
 	m.lastSeq, m.doneSeq = seq, seq
 	clear(m.unanswered)
 }
 
-// Begin takes a new call, and returns the connection on which it is to be sent now, if any.
+// Begin registers a new call, and returns the connection to send it on now, or the zero C.
 func (m *Machine[K, C]) Begin(k *Call[K, C]) C {
 	if c, ok := k.Req.(Change); ok {
 		if !k.Queued {
@@ -64,13 +64,13 @@ func (m *Machine[K, C]) Begin(k *Call[K, C]) C {
 	return m.conn
 }
 
-// Awaits reports whether a call is pending and was last sent on conn, so that a reply there counts. For the zero C it
-// reports whether the call can still be withdrawn.
+// Awaits reports whether a call is pending and was last sent on conn, so that a reply on conn counts. For the zero C it
+// reports whether the call is unsent, and so can still be withdrawn.
 func (m *Machine[K, C]) Awaits(k *Call[K, C], conn C) bool {
 	return k.conn == conn && m.pending[k.Num] == k
 }
 
-// End takes out a call whose reply was installed, or that is given up.
+// End removes a call whose reply was handled, or that is given up.
 func (m *Machine[K, C]) End(k *Call[K, C]) {
 	delete(m.pending, k.Num)
 	c, ok := k.Req.(Change)
@@ -89,7 +89,7 @@ func (m *Machine[K, C]) End(k *Call[K, C]) {
 // Waiting is the number of pending calls.
 func (m *Machine[K, C]) Waiting() int { return len(m.pending) }
 
-// Pending lists the calls in the order of making.
+// Pending lists the pending calls, oldest first.
 func (m *Machine[K, C]) Pending() []*Call[K, C] {
 	list := make([]*Call[K, C], 0, len(m.pending))
 	for _, num := range slices.Sorted(maps.Keys(m.pending)) {
@@ -98,11 +98,11 @@ func (m *Machine[K, C]) Pending() []*Call[K, C] {
 	return list
 }
 
-// Resend returns what is to be sent on a connection on which the session was opened. It is called until it returns
-// nothing. Only then does the connection take new calls, so that the order stays.
+// Resend returns the pending calls to send on a connection on which the session was just opened. Call it until it
+// returns nothing. Only then does the connection take new calls, so that the order stays.
 //
-// What asks for capabilities comes last. Or a Commit that was made under a W which is lost would find it there again,
-// and tell the master of a file that others have changed since.
+// Each wire.Acquire comes last. Otherwise a Commit that was made under a lost W would find W granted again, and commit
+// a file that other mounts have changed since.
 func (m *Machine[K, C]) Resend(conn C) []K {
 	var again, acquires []K
 	for _, k := range m.Pending() {
@@ -122,15 +122,15 @@ func (m *Machine[K, C]) Resend(conn C) []K {
 	return again
 }
 
-// Orphan is a change that fails with its session.
+// Orphan is a change that fails because its session has ended.
 type Orphan[K any] struct {
 	Owner K
 	Err   error
 }
 
-// Orphans takes out the changes that mean nothing in another session. Of one that was sent nobody can tell whether it
-// was made: it fails with NoLease, since its capability has gone, though the inode need not have. Async operations have
-// inode numbers of the old session.
+// Orphans removes and returns the changes that cannot be repeated in a new session. A change that was sent may or may
+// not have been executed: it fails with NoLease, since its capability is gone, though the inode may exist. An async
+// operation fails with Stale, since it has inode numbers of the old session.
 func (m *Machine[K, C]) Orphans() (list []Orphan[K]) {
 	for _, k := range m.Pending() {
 		if _, ok := k.Req.(Change); !ok || !k.Sent() && !k.Queued {

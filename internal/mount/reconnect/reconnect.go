@@ -21,7 +21,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// MaxHeld is how many inodes one message names.
+// MaxHeld is the most inodes that one message may list.
 const MaxHeld = 65000
 
 // Machine is the state of one mount's session. K is the owner's type for requests, and C that for connections. The zero
@@ -29,18 +29,18 @@ const MaxHeld = 65000
 // methods that use only them: Open, Opened, Expire, Renew, Left and Lapsed.
 type Machine[K any, C comparable] struct {
 	ID    atomic.Uint64 // of the session; 0: there is none
-	Epoch atomic.Uint64 // of the master that last granted it
+	Epoch atomic.Uint64 // of the master that last granted the session
 	Root  atomic.Uint64
 	Tries atomic.Uint64 // SessionOpens made
 	Lease atomic.Int64  // when all capabilities end, on the owner's clock
 
 	Timeline Timeline
 
-	conn       C // that takes new requests; zero: none
+	conn       C // the connection that takes new requests; zero: none
 	lastNum    uint64
 	pending    map[uint64]*Call[K, C]
 	lastSeq    uint64
-	doneSeq    uint64 // up to which all changes are answered
+	doneSeq    uint64 // all changes up to this request ID are answered
 	unanswered map[uint64]struct{}
 }
 
@@ -58,25 +58,25 @@ func (m *Machine[K, C]) Detach() {
 	m.conn = none
 }
 
-// Wants reports whether the session is to be opened at a master that says it leads in epoch. One of an earlier epoch
-// was deposed and does not know yet.
+// Wants reports whether the session should be opened at a master that says it leads in epoch. A master with an earlier
+// epoch than the session's was deposed, and does not know yet.
 func (m *Machine[K, C]) Wants(epoch uint64) bool {
 	return epoch > m.Epoch.Load() || epoch == m.Epoch.Load() && !m.connected()
 }
 
-// Summarizes reports whether the SessionOpen for a master that leads in epoch may have a filter in place of the cached
-// capabilities. Only a new leader needs that. The one that has granted them compares the claims with its table.
+// Summarizes reports whether the SessionOpen for the leader of epoch may have a Bloom filter in place of the list of
+// cached capabilities. Only a new leader gets a filter: the leader that granted them compares the list with its table.
 func (m *Machine[K, C]) Summarizes(epoch uint64, has wire.Features) bool {
 	return m.ID.Load() != 0 && epoch > m.Epoch.Load() && has.Has(wire.Release5)
 }
 
-// MustName reports whether no filter can stand for a claim.
+// MustName reports whether a SessionOpen must list an inode individually, not in its Bloom filter.
 func MustName(h wire.Held) bool { return h.Open || h.Rights&inode.W != 0 }
 
 // Claims gathers SessionOpen.Held.
 type Claims struct{ first, rest []wire.Held }
 
-// Add notes what the mount has of an inode.
+// Add records that the mount has an inode open, or has capabilities on it.
 func (c *Claims) Add(h wire.Held) {
 	if MustName(h) {
 		c.first = append(c.first, h)
@@ -85,7 +85,7 @@ func (c *Claims) Add(h wire.Held) {
 	}
 }
 
-// List returns what is open or may be unwritten, and then as many other capabilities as fit.
+// List returns the inodes that are open or under W, and then as many other capabilities as fit into a message.
 func (c *Claims) List() []wire.Held {
 	all := slices.Concat(c.first, c.rest)
 	return all[:min(len(all), MaxHeld)]
@@ -95,14 +95,14 @@ func (c *Claims) List() []wire.Held {
 type Outcome struct {
 	Began      bool            // the session is a new one
 	Kept       []wire.Held     // all other capabilities are lost
-	KeptCached bool            // but for those that the SessionOpen has not named
-	LostLocks  []wire.HeldLock // with the other locks of the same owners on the same files
+	KeptCached bool            // capabilities that the SessionOpen did not list are kept, too
+	LostLocks  []wire.HeldLock // lost, as are the other locks of the same owners on the same files
 	// Reopen says that all locks are lost, and the connection is to be closed. The next SessionOpen claims none, so
 	// that the master frees what it has kept of them.
 	Reopen bool
 }
 
-// Opened takes the reply to a SessionOpen. unclaimed are the locks for which that had no room.
+// Opened applies the reply to a SessionOpen. unclaimed are the locks that did not fit into the SessionOpen.
 func (m *Machine[K, C]) Opened(reply *wire.SessionReply, unclaimed []wire.HeldLock) Outcome {
 	o := Outcome{Began: m.ID.Swap(reply.Session) != reply.Session, LostLocks: reply.Unlocked, Reopen: reply.LocksLost}
 	m.Root.Store(uint64(reply.Root))

@@ -18,7 +18,7 @@ func deref(p *wire.Timeline) wire.Timeline {
 	return *p
 }
 
-// Saw takes each reply of a master before the mount uses it.
+// Saw records the changelog position of a master's reply. Call it for each reply, before the mount uses the reply.
 func (t *Timeline) Saw(reply wire.Message) {
 	versioned, ok := reply.(wire.Versioned)
 	for ok {

@@ -7,13 +7,13 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Left is how long capabilities are still good.
+// Left returns the remaining time of the session lease, for which capabilities are valid.
 func (m *Machine[K, C]) Left(now time.Duration) time.Duration {
 	return time.Duration(m.Lease.Load()) - now
 }
 
-// Renew takes the answer to a SessionOpen or Ping. The lease counts from when the request was sent, so it ends
-// here before it does at the master.
+// Renew extends the session lease after the reply to a SessionOpen or Ping. The lease counts from when the request was
+// sent, so it ends at the mount before it does at the master.
 func (m *Machine[K, C]) Renew(sent, lease time.Duration) {
 	m.Lease.Store(int64(sent + lease))
 }
@@ -25,7 +25,7 @@ func (m *Machine[K, C]) Open() *wire.SessionOpen {
 	}
 }
 
-// Lapsed is SessionOpen.Lapsed at the moment of sending.
+// Lapsed returns how long ago the session lease expired, or 0 if it has not, for SessionOpen.Lapsed.
 func (m *Machine[K, C]) Lapsed(now time.Duration) time.Duration {
 	if left := m.Left(now); m.ID.Load() != 0 && left <= 0 {
 		return max(-left, 1)
@@ -37,18 +37,18 @@ func (m *Machine[K, C]) Lapsed(now time.Duration) time.Duration {
 const (
 	Shortest = 20 * time.Millisecond
 	Longest  = 250 * time.Millisecond
-	Weary    = time.Minute // without news of any master, after which they grow
-	Slowest  = time.Second // to this
+	Weary    = time.Minute // time without news of any master after which the pauses grow beyond Longest
+	Slowest  = time.Second // the longest pause after Weary
 
 	steady = time.Second // a connection that lives longer was a success
 )
 
-// Pace says when one master is dialed again. Attempts follow each other closely at first: a master that was lost is
-// replaced in a moment. After a long time in which no master was heard of they may cost next to nothing.
+// Pace decides when one master is dialed again. Pauses are short at first, since a lost leader is replaced quickly.
+// They grow when no master has been heard of for long, so that the attempts cost little.
 type Pace struct{ wait time.Duration }
 
-// Next is the pause after an attempt. The connection lived for so long, 0 if there was none, and no master was reached
-// or lost for quiet.
+// Next returns the pause after an attempt. lived is how long the connection lasted, or 0 if there was none. quiet is
+// the time since any master was last reached or lost.
 func (p *Pace) Next(lived, quiet time.Duration) time.Duration {
 	switch {
 	case p.wait == 0, lived > steady:
@@ -61,5 +61,5 @@ func (p *Pace) Next(lived, quiet time.Duration) time.Duration {
 	return p.wait
 }
 
-// Slow reports whether the pause is one of those after a long time.
+// Slow reports whether the pause has grown beyond Longest, because no master was heard of for long.
 func (p *Pace) Slow() bool { return p.wait > Longest }

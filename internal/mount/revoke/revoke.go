@@ -21,15 +21,15 @@ type Step uint8
 
 // The steps, in their order. Those from Push to Pause are repeated until the master has all that was written.
 const (
-	Drain      Step = iota // Advance: uses and async operations end
+	Drain      Step = iota // Advance: wait until uses and async operations have ended
 	Push                   // Advance, and begin the effects of the writeback.File
-	Flush                  // Advance: the replicas accept the data
-	Sync                   // have the replicas make it durable
-	Claim                  // Advance: other commits end
+	Flush                  // Advance: wait until the replicas have accepted the data
+	Sync                   // have the replicas make the data durable
+	Claim                  // Advance: wait for other commits, and claim the file
 	Commit                 // commit the files, which are claimed
-	Pause                  // Advance: work on the chunks ends, or there is something to send or sync again
+	Pause                  // Advance: wait until the chunks are idle, or there is more to send or sync
 	Forget                 // drop what the mount has cached under R
-	Invalidate             // have the kernel drop what Item.Stale and Item.Names say, and wait for that
+	Invalidate             // have the kernel drop what Item.Stale and Item.Names say, and wait until it has
 	Answer                 // caps.State.Surrender, reply, and then caps.State.Answered, which bars late grants
 	Done
 )
@@ -37,15 +37,15 @@ const (
 // View is an inode at one moment, under its lock.
 type View struct {
 	Caps    *caps.State
-	Data    *writeback.File // nil: it has none
-	Dead    bool            // it exists no more, or the mount has ended
-	Making  bool            // the master does not know it yet
-	Setting bool            // async operations change its attributes
-	Naming  bool            // it is a directory with async operations
+	Data    *writeback.File // nil: the inode has no write-back state
+	Dead    bool            // the inode is gone, or the mount has ended
+	Making  bool            // the async operation that creates the inode is unanswered
+	Setting bool            // unanswered async operations change the attributes
+	Naming  bool            // the inode is a directory with unanswered async operations
 }
 
-// writable reports whether data can reach the master. Stranded data needs W again, and so the answer to the
-// revocation, which therefore must not wait for it.
+// writable reports whether the file's dirty data can be written back. Data of a lost W cannot: it needs W again, which
+// comes only after the answer to the revocation, so the answer must not wait for it.
 func (v View) writable() bool { return v.Data != nil && !v.Dead && !v.Data.Stranded() }
 
 // Item is the revocation of one inode. N is the mount's type for inodes.
@@ -53,11 +53,11 @@ type Item[N any] struct {
 	caps.Revocation
 	Node  N
 	Ino   inode.Ino
-	Names []string // that have changed in the directory
-	// KeepsPages says that the kernel drops only the attributes of a file. The mount decides that by the step Forget.
+	Names []string // the names that another mount changes in the directory
+	// KeepsPages says that the kernel drops only the attributes of a file. The mount sets it by the end of step Forget.
 	KeepsPages bool
 
-	stamp   uint64 // of what was pushed
+	stamp   uint64 // writeback.File.Stamp at the step Push
 	dirty   bool   // the master may lack something that was done under W
 	claimed bool
 }
@@ -98,17 +98,17 @@ func (it *Item[N]) Advance(step Step, v View) bool {
 	return true
 }
 
-// Stale tells what the kernel must drop: attributes and pages, and all names in the directory. When only W goes, the
-// kernel has what this mount wrote.
+// Stale reports what the kernel must drop: contents is attributes and pages, and names is all names in the directory.
+// If only W is revoked, the kernel drops nothing, since it has what this mount wrote.
 func (it *Item[N]) Stale() (contents, names bool) {
 	return it.Gone&inode.R != 0, it.Gone&inode.D != 0
 }
 
-// Machine is one wire.Recall on the way to its answer.
+// Machine orders the steps of one wire.Recall, up to its answer.
 type Machine[N any] struct {
 	next  Step
 	items []*Item[N]
-	dirty []*Item[N] // by inode, the order in which everybody claims
+	dirty []*Item[N] // sorted by inode, the order in which all callers claim files
 }
 
 // New returns the machine for the items of a wire.Recall.
@@ -126,7 +126,7 @@ func Deliver[N any](items []*Item[N]) *Machine[N] {
 	return &Machine[N]{next: Push, dirty: New(items).dirty}
 }
 
-// Next is called when the last step is complete. It returns the next one, and whom that is for.
+// Next returns the next step, and the items to which it applies. Call it when the previous step is complete.
 func (m *Machine[N]) Next() (Step, []*Item[N]) {
 	for m.next != Done {
 		step := m.next
@@ -163,17 +163,17 @@ func filter[N any](items []*Item[N], keep func(*Item[N]) bool) (kept []*Item[N])
 	return kept
 }
 
-// Loss is what follows when capabilities have gone without a revocation.
+// Loss says what the mount must drop after it has lost capabilities without a revocation.
 type Loss struct {
 	Gone       inode.Rights
 	Forget     bool // drop what the mount has cached under R
 	Invalidate bool // have the kernel drop all that it has of the inode
 }
 
-// Confirm keeps of an inode's capabilities those that the master has confirmed on a new connection.
+// Confirm drops the inode's capabilities that the master has not confirmed on a new connection; kept is the rest.
 func Confirm(v View, kept inode.Rights) Loss {
 	if v.Making {
-		return Loss{} // the answer to its Make will say
+		return Loss{} // the reply to the inode's wire.Make will bring its capabilities
 	}
 	gone := v.Caps.Confirm(kept)
 	if gone == 0 {

@@ -44,8 +44,8 @@ type tier struct {
 	base       uint64 // the index of the first slot's version 0
 }
 
-// The tiers share 2^52 indexes, of which the first 2^31 are left to narrow numbers. A recovery skips 2^23 snapshot IDs,
-// and no small multiple of that is near a multiple of a period.
+// The tiers share 2^52 indexes, of which the first 2^31 are left to narrow numbers. The recovery of a master skips 2^23
+// snapshot IDs, and no small multiple of 2^23 is near a multiple of a period.
 const (
 	lowSlots   = 1 << 27
 	lowPeriod  = 13_500_001
@@ -57,8 +57,9 @@ var tiers = [...]tier{
 	{lowSlots, 1 << slotBits, highPeriod, 1<<slotBits + lowSlots*(lowPeriod+1)},
 }
 
-// Of returns st_ino. A file has the same in all snapshots between which it has not changed, so that backup programs
-// pass over it. It never has that of the living file, for which cp and diff would take it.
+// Of returns st_ino. A file has the same number in all snapshots between which it has not changed, so that backup
+// programs skip it. The number differs from that of the live file, so that cp and diff do not take the two for one
+// file.
 func (n Numbering) Of(a *inode.Attr) uint64 {
 	if a.Ino.Snap() != 0 && a.Kind != inode.Dir {
 		return n.OfIno(a.Ino.In(inode.SnapID(a.Gen)))
@@ -111,8 +112,8 @@ func InSnapshots(st uint64) iter.Seq[inode.Ino] {
 	}
 }
 
-// MayShow reports whether st can be the st_ino of an inode. Before 0.7.0 that was an inode.Ino, and the kernel may
-// still have it from such a process of the mount.
+// MayShow reports whether st can be the st_ino of an inode. Before 0.7.0 st_ino was the inode.Ino, and the kernel may
+// still have such a number from an older process of the mount.
 func (n Numbering) MayShow(ino inode.Ino, st uint64) bool {
 	same := func(other inode.Ino) bool { return ino == other || ino.Snap() != 0 && ino.In(other.Snap()) == other }
 	for other := range InSnapshots(st) {
