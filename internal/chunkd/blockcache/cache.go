@@ -28,7 +28,7 @@ const (
 	PageSize = 4096
 
 	maxShards  = 64
-	shardLeast = 64 << 20 // bytes of each of several shards
+	shardLeast = 64 << 20 // the fewest bytes per shard, if there are several
 	hugePage   = 2 << 20
 )
 
@@ -93,7 +93,8 @@ func (c *Cache) NewDisk() uint32 { return c.disks.Add(1) }
 // Limit is how many bytes the cache may hold now.
 func (c *Cache) Limit() int64 { return c.limit.Load() }
 
-// SetLimit changes that, up to its size. The kernel gets the memory beyond it back, whichever blocks lie there.
+// SetLimit sets how many bytes the cache may hold, up to its size. Memory beyond the limit goes back to the kernel,
+// whichever blocks lie there.
 func (c *Cache) SetLimit(bytes int64) {
 	c.sizing.Lock()
 	defer c.sizing.Unlock()
@@ -101,7 +102,7 @@ func (c *Cache) SetLimit(bytes int64) {
 	c.resize()
 }
 
-// Reserve asks the cache to keep so many more bytes of read-ahead until their readers come, or fewer if negative.
+// Reserve adds bytes, which may be negative, to the amount of read-ahead that the cache should keep until it is read.
 func (c *Cache) Reserve(bytes int) {
 	c.sizing.Lock()
 	defer c.sizing.Unlock()
@@ -109,10 +110,12 @@ func (c *Cache) Reserve(bytes int) {
 	c.resize()
 }
 
-// Needed is the least limit under which all reservations are granted in full. They get at most four fifths of it.
+// Needed is the lowest limit at which all read-ahead reservations are granted in full. They get at most four fifths of
+// the limit.
 func (c *Cache) Needed() int64 { return c.reserved.Load() / 4 * 5 }
 
-// Granted is how much of a reservation the cache keeps now. If it is too small for all, each gets the same fraction.
+// Granted returns how much of a reservation of bytes the cache keeps now. If the cache is too small for all
+// reservations, each gets the same fraction.
 func (c *Cache) Granted(bytes int) int {
 	if limit, needed := c.Limit(), c.Needed(); limit < needed {
 		return int(float64(bytes) * float64(limit) / float64(needed))
@@ -142,7 +145,7 @@ func (c *Cache) Clear() {
 	}
 }
 
-// release gives the kernel the whole pages of the end of a shard's memory.
+// release returns the whole pages of mem, the end of a shard's memory, to the kernel.
 func release(mem []byte) {
 	if len(mem) > 0 {
 		_ = unix.Madvise(mem[len(mem)%unix.Getpagesize():], unix.MADV_DONTNEED) // fails for locked memory only
@@ -230,8 +233,8 @@ func (c *Cache) Get(g Segment, off uint32, buf []byte) bool {
 	return true
 }
 
-// Touch tells the eviction policy of a read of the bytes from..to. A read by background work makes no block hot. Touch
-// returns how many of the bytes no client has read since they were put.
+// Touch records a read of the bytes from..to for the eviction policy. A read by background work makes no block hot.
+// Touch returns how many of the bytes no client has read since they were put.
 func (c *Cache) Touch(g Segment, from, to uint32, background bool) (fresh int) {
 	for s, p := range c.parts(g, from, to) {
 		if i, ok := s.find(p); ok && !s.touch(i, p.sectors(), background) {

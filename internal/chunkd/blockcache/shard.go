@@ -25,8 +25,8 @@ const (
 )
 
 const (
-	smallShare = 10 // divisor of the part of the cache that the small queue may take from the main queue
-	aheadShare = 4  // the same for read-ahead, unless the stores have reserved more
+	smallShare = 10 // the small queue may take 1/smallShare of the cache from the main queue
+	aheadShare = 4  // read-ahead may take 1/aheadShare, unless the stores have reserved more
 	maxUses    = 3
 )
 
@@ -36,10 +36,10 @@ type entry struct {
 	read       uint64 // see part.sectors: what clients have read
 	prev, next slot
 	queue      slot
-	born       uint32 // shard.clock when it was inserted
-	pages      uint8  // see part.pages: what it holds
-	uses       uint8  // repeated reads, less its rounds through the main queue
-	ghost      bool   // it was in the ghost table, and no client has read it since
+	born       uint32 // shard.clock when the block was inserted
+	pages      uint8  // see part.pages: the pages that are filled
+	uses       uint8  // repeated reads, minus the block's rounds through the main queue
+	ghost      bool   // the block was in the ghost table, and no client has read it since
 }
 
 // ghostBucket has the hashes of evicted blocks, the newest first.
@@ -101,7 +101,7 @@ func (s *shard) find(p part) (slot, bool) {
 	return i, ok && p.pages()&^s.entries[i].pages == 0
 }
 
-// ghostOf returns the bucket of a block in the ghost table, and what stands for it there.
+// ghostOf returns a block's bucket in the ghost table, and the hash that stands for the block there.
 func (s *shard) ghostOf(k key) (bucket *ghostBucket, hash uint32) {
 	h := k.hash()
 	return &s.ghosts[uint32(h)%uint32(len(s.ghosts))], uint32(h>>32) | 1
@@ -146,7 +146,7 @@ func (s *shard) touch(i slot, sectors uint64, background bool) (again bool) {
 // victim chooses the block that a full shard evicts.
 func (s *shard) victim() slot {
 	if i := s.oldest(aheadQueue); i != aheadQueue && int(s.clock-s.entries[i].born) > s.limit {
-		return i // it was read ahead in vain
+		return i // the block was read ahead in vain
 	}
 	for s.length[smallQueue] > s.limit/smallShare {
 		i := s.oldest(smallQueue)

@@ -17,7 +17,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Cluster is the chunkservers. The first methods are those of recode.Cluster.
+// Cluster is how Find reaches the chunkservers. Map, Read, Each, Alloc and Free are as in recode.Cluster.
 type Cluster interface {
 	Map(from wire.Replica, m *wire.Map) ([]wire.Range, error)
 	Read(from wire.Replica, m *wire.Read, p []byte) (n int, sums []uint32, err error)
@@ -25,9 +25,9 @@ type Cluster interface {
 	Alloc(n int) []byte
 	Free(p []byte)
 
-	// Common returns nothing if the chunkserver cannot be asked.
+	// Common returns the runs that a chunkserver stores once for several chunks, or nil if it cannot be asked.
 	Common(at wire.Replica, m *wire.Common) []wire.CommonRun
-	// Late reports whether it is time to answer.
+	// Late reports whether Find has run so long that it should reply with what it has.
 	Late() bool
 }
 
@@ -36,14 +36,14 @@ const (
 	maxGap = 32 << 10        // between spans that are read together
 )
 
-// Request is a message whose locations have been opened.
+// Request is a wire.ReadChanges with the locations of both chunks decoded.
 type Request struct {
 	wire.ReadChanges
 	NewLoc, OldLoc *wire.ChunkLoc
-	Self           chunk.Server // its replicas are read first
+	Self           chunk.Server // this chunkserver, whose replicas are read first
 }
 
-// Check refuses what is out of bounds.
+// Check returns an error if the request's range or cost is out of bounds.
 func (q *Request) Check() error {
 	if q.Len == 0 || uint64(q.Off)+uint64(q.Len) > chunk.Size || q.Cost > wire.MaxChanges {
 		return status.Errorf(status.BadMessage, "%d bytes of the changes in %d at %d", q.Cost, q.Len, q.Off)
@@ -60,13 +60,13 @@ func (q *Request) Memory() int64 {
 	return windows * int64(min(q.Len, window))
 }
 
-// kind is what is known of a span.
+// kind is what the extent maps of the two chunks say about a span.
 type kind uint8
 
 const (
-	hole    kind = iota // the new chunk has one, and the old one may have data
+	hole    kind = iota // the new chunk has a hole, and the old one may have data
 	differs             // the new chunk has data that must be sent
-	unsure              // both have data
+	unsure              // both chunks have data, which must be compared
 )
 
 type span struct {
@@ -142,7 +142,7 @@ func (f *finder) plan() (todo []span, err error) {
 	return todo, nil
 }
 
-// appendSpans cuts data at the borders of windows.
+// appendSpans appends ranges to list as spans of kind k. It splits all but holes at multiples of window.
 func appendSpans(list []span, ranges []wire.Range, k kind) []span {
 	for _, r := range ranges {
 		for r.Len > 0 {
@@ -166,7 +166,7 @@ func together(todo []span) int {
 	return n
 }
 
-// hull returns the least range that has all spans from a kind on.
+// hull returns the smallest range that covers all spans of kind least or higher.
 func hull(spans []span, least kind) (r wire.Range) {
 	for _, s := range spans {
 		if s.kind >= least {
@@ -179,7 +179,7 @@ func hull(spans []span, least kind) (r wire.Range) {
 	return r
 }
 
-// take reads some spans, and adds their extents to the reply. It returns those for which that has no room.
+// take reads spans, and adds their extents to the reply. It returns the spans that do not fit into the reply.
 func (f *finder) take(spans []span) (left []span, err error) {
 	now, err := f.now.load(hull(spans, differs))
 	defer func() { now.free(f.c) }()
@@ -198,7 +198,7 @@ func (f *finder) take(spans []span) (left []span, err error) {
 			e = zip.Pack(now.cut(s.Range))
 		}
 		switch f.room -= s.cost(); {
-		case f.data == nil && len(e.Bytes) == window: // it leaves in the buffer that it was read into
+		case f.data == nil && len(e.Bytes) == window: // send the read buffer itself, without a copy
 			f.data, f.room, now = now.data, 0, loaded{}
 		case f.data == nil && len(e.Bytes) > 0:
 			f.data = append(f.c.Alloc(int(f.q.Cost))[:0], e.Bytes...)

@@ -10,15 +10,15 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// side is one of the two chunks. Nothing writes to it, so the map of one replica holds for all.
+// side is the old or the new chunk of a comparison. Nothing writes to it, so one replica's extent map holds for all.
 type side struct {
 	c    Cluster
 	self chunk.Server
 	loc  *wire.ChunkLoc
 
-	overlay  []wire.Range // the map of its own replicas
-	data     []wire.Range // what counts of that and of the stripe, within the request
-	degraded bool         // a data part has given no map, so that data includes its holes
+	overlay  []wire.Range // the extent map of the chunk's plain replicas
+	data     []wire.Range // the valid data of overlay and stripe, within the request
+	degraded bool         // a data part's map is unknown, so data includes that part's holes
 	mismatch bool
 }
 
@@ -37,7 +37,7 @@ func (s *side) ownFirst(list []wire.Replica) []wire.Replica {
 	return list
 }
 
-// try asks one replica after the other.
+// try calls ask for one replica after the other, until a call succeeds.
 func (s *side) try(loc *wire.ChunkLoc, ask func(wire.Replica) error) (worst error) {
 	if len(loc.Replicas) == 0 {
 		return status.Errorf(status.NoChunk, "no copy of chunk %v is known", loc.Chunk)
@@ -60,7 +60,7 @@ func (s *side) mapOf(loc *wire.ChunkLoc) (filled []wire.Range, err error) {
 	return filled, err
 }
 
-// open finds the data in a range.
+// open fetches the chunk's extent maps, and sets s.data to the data within a range.
 func (s *side) open(within wire.Range) (err error) {
 	if !s.loc.Bare {
 		if s.overlay, err = s.mapOf(s.loc); err != nil {
@@ -140,7 +140,7 @@ func (s *side) load(r wire.Range) (loaded, error) {
 	return l, s.read(r.Off, l.data)
 }
 
-// read goes on in halves where replicas or parts may be damaged in different blocks.
+// read fills p from offset off. If replicas or parts may be damaged in different blocks, it retries in two halves.
 func (s *side) read(off uint32, p []byte) (err error) {
 	var at uint32
 	var split bool
@@ -172,7 +172,7 @@ func (s *side) readCopy(loc *wire.ChunkLoc, off uint32, p []byte) error {
 	})
 }
 
-// readCoded follows a plan, and returns its Split after an error.
+// readCoded reads from an erasure-coded chunk. After an error, at and split are the results of readplan.Plan.Split.
 func (s *side) readCoded(off uint32, p []byte) (at uint32, split bool, err error) {
 	plan, err := readplan.New(s.loc, off, uint32(len(p)), readplan.Options{})
 	if err != nil {

@@ -20,7 +20,7 @@ type Meter struct {
 // File is the place of a file on the disk.
 type File struct{ inode, start int64 }
 
-// Create places a file of size bytes, for a commit of the file system's journal.
+// Create places a file of size bytes, and counts a commit of the file system's journal.
 func (m *Meter) Create(size int64) File {
 	f := File{inodeTable + m.files*inodeSize, firstFile + m.used}
 	m.files++
@@ -29,7 +29,7 @@ func (m *Meter) Create(size int64) File {
 	return f
 }
 
-// Commit counts a commit of the file system's journal, as the removal of a file needs one.
+// Commit counts a commit of the file system's journal, such as the removal of a file needs.
 func (m *Meter) Commit() {
 	m.Write(File{}, 0, block)
 	m.Flush()

@@ -2,8 +2,8 @@ package recode
 
 import "github.com/varvefs/varve/wire"
 
-// Cluster is the chunkservers, the own one included, as one order sees them. The messages that it gets are complete but
-// for their tokens. Map and Read are called concurrently if Each is concurrent.
+// Cluster is how one order reaches the chunkservers, including the local one. The messages that it gets are complete
+// except for their tokens. Map and Read are called concurrently if Each is concurrent.
 type Cluster interface {
 	// Map returns the runs of data of a replica.
 	Map(from wire.Replica, m *wire.Map) ([]wire.Range, error)
@@ -21,7 +21,7 @@ type Cluster interface {
 
 // Target is a new chunk on one chunkserver. Its methods are called one at a time.
 type Target interface {
-	// Write returns when the chunkserver has accepted m, and does not keep data. All writes go over one connection.
+	// Write returns when the chunkserver has accepted m, and does not retain data. All writes use one connection.
 	Write(m *wire.Write, data []byte) error
 	// Commit makes the writes durable. It fails if their connection has ended.
 	Commit() error

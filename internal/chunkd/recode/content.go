@@ -12,24 +12,25 @@ import (
 type content struct {
 	cluster Cluster
 
-	overlay *source // the replicas; it has no data if there are none
-	valid   uint32  // of the chunk
-	covered unitSet // of which the overlay has all that counts
+	overlay *source // the plain replicas; without data if there are none
+	valid   uint32  // the chunk's valid length
+	covered unitSet // units whose valid bytes are all in the overlay
 
-	stripe      *stripeReader // nil: nothing shows of it
+	stripe      *stripeReader // nil: no bytes are taken from a stripe
 	stripeValid uint32
-	shown       unitSet // that are taken from the stripe
+	shown       unitSet // units that are taken from the stripe
 	staging     *window // for the stripe, if it has another geometry than the targets
 
-	filled unitSet // that may have data
+	filled unitSet // units that may have data
 
 	salvage bool              // see wire.Recode
-	lost    map[uint32]uint32 // the bytes that it has given up of each block, which may be loaded twice
+	lost    map[uint32]uint32 // by block offset, since a block may be loaded twice: bytes that a salvage has given up
 
-	lostOverlay [chunk.Size / ioSize]uint32 // those of the replicas, by the read: reads are concurrent
+	lostOverlay [chunk.Size / ioSize]uint32 // bytes of the overlay given up, by read, since reads are concurrent
 }
 
-// openChunk maps the bytes of a chunk that count. A stripe of which nothing shows need not be readable.
+// openChunk fetches the extent maps of a chunk's valid bytes. The stripe need not be readable if no bytes are taken
+// from it.
 func openChunk(c Cluster, loc *wire.ChunkLoc, self chunk.Server, salvage bool) (*content, error) {
 	t := &content{
 		cluster: c, overlay: newSource(c, *loc, self), valid: min(loc.Valid, chunk.Size),
@@ -59,7 +60,7 @@ func openChunk(c Cluster, loc *wire.ChunkLoc, self chunk.Server, salvage bool) (
 	return t, t.addStripe(loc.Stripe, self, 0)
 }
 
-// openParts maps all that a stripe was written with. suspect are the parts that are to be rebuilt.
+// openParts fetches the extent maps of all data in a stripe, valid or not. suspect are the parts to be rebuilt.
 func openParts(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet) (*content, error) {
 	t := &content{cluster: c, overlay: &source{}, stripeValid: chunk.Size}
 	for u := range stripe.Units {
@@ -68,7 +69,7 @@ func openParts(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet) (*
 	return t, t.addStripe(s, self, suspect)
 }
 
-// addStripe opens the stripe, and takes the rows without data out of what is shown.
+// addStripe opens the stripe, and removes the rows without data from t.shown.
 func (t *content) addStripe(s *wire.Stripe, self chunk.Server, suspect partSet) (err error) {
 	if t.stripe, err = openStripe(t.cluster, s, self, suspect, t.salvage); err != nil {
 		return err
@@ -85,7 +86,8 @@ func (t *content) addStripe(s *wire.Stripe, self chunk.Server, suspect partSet) 
 	return nil
 }
 
-// lose reports whether the order can do without the block of the stripe at off: none of it shows, or it is a salvage.
+// lose reports whether the order can do without the stripe's block at off: either none of its bytes is needed, or the
+// order is a salvage, which counts them as lost.
 func (t *content) lose(off uint32) bool {
 	end := min(off+chunk.Block, t.stripeValid)
 	if off >= end || !t.shown[off/stripe.Unit] {
@@ -112,7 +114,7 @@ func (t *content) zeroed() (bytes uint32) {
 	return bytes
 }
 
-// fill puts the bytes into the data parts of w, with their checksums.
+// fill reads the chunk's bytes into the data parts of w, with their checksums.
 func (t *content) fill(w *window) error {
 	if err := t.fillFromStripe(w); err != nil {
 		return err
@@ -130,7 +132,7 @@ func (t *content) fill(w *window) error {
 	return t.fillFromOverlay(w)
 }
 
-// fillFromStripe fills the units of w that are shown. It may overwrite the others.
+// fillFromStripe fills the units of w that are in t.shown. It may overwrite the others.
 func (t *content) fillFromStripe(w *window) error {
 	if t.stripe == nil {
 		return nil
@@ -191,8 +193,8 @@ func (t *content) layOver(w *window, off, end uint32) error {
 	return nil
 }
 
-// readOverlay is source.read that goes on in halves if all replicas are damaged. A salvage takes zeros for a block that
-// none has, and adds its bytes to lost.
+// readOverlay reads the overlay from off on, and retries in halves if all replicas are damaged. A salvage takes zeros
+// for a block that no replica can read, and adds its bytes to lost.
 func (t *content) readOverlay(off uint32, b blocks, lost *uint32) error {
 	err := t.overlay.read(off, b)
 	half := b.size() / chunk.Block / 2 * chunk.Block

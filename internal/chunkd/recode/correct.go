@@ -7,17 +7,17 @@ import (
 	"github.com/varvefs/varve/internal/data/stripe"
 )
 
-// decoding is what K parts of a row say that its data is, and how the other parts and the tables compare with that.
+// decoding is the result of decoding a row from K parts, compared with the other parts and the checksum tables.
 type decoding struct {
 	from      partSet
 	differ    partSet // parts with other bytes; the same for decodings with the same data
-	wrong     partSet // those, and parts with another table
+	wrong     partSet // differ, plus the parts whose checksum table disagrees
 	confirmed bool
 }
 
-// correct finds the data of a row that does not match all tables, and the parts that are wrong. w has the row of the
-// parts in read, each with good checksums of its own. Of the decodings that are confirmed, the one that needs the
-// fewest parts to be wrong is taken. If there is none, or another with other data and as few, the order fails.
+// correct finds the data of a row that does not match all checksum tables, and the parts that are wrong. w holds the
+// row of the parts in read, each with good checksums of its own. Among the confirmed decodings, the one with the fewest
+// wrong parts wins. The order fails if there is none, or if one with other data has as few.
 func (r *stripeReader) correct(w *window, row uint32, read partSet) error {
 	trial := newWindow(r.cluster, r.g, 1)
 	defer trial.free(r.cluster)
@@ -57,7 +57,8 @@ func (r *stripeReader) candidates(w *window, row uint32, read partSet) []partSet
 	return list
 }
 
-// compare decodes the row of trial from some parts of w.
+// compare decodes the row of trial from the parts from of w, and compares the result with the other parts in read and
+// with the checksum tables.
 //
 // A decoding is confirmed by one more part that agrees, or by a table. A single table that has only zeros in the row
 // does not do: a parity part that has lost its writes looks like that, and would turn a row with one unit of data into

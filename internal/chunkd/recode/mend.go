@@ -9,12 +9,12 @@ import (
 
 // column is the blocks that lie at one offset of all parts. Any K of them give the others.
 type column struct {
-	at     uint32   // in the parts
+	at     uint32   // the offset in each part
 	blocks []blocks // one for each part
 	good   partSet
 }
 
-// mend fills the data of a row block by block, for want of K parts that have all of it.
+// mend fills the data of a row block by block. It is used when fewer than K parts can be read for the whole row.
 func (r *stripeReader) mend(w *window, row uint32, state rowState) error {
 	c := &column{blocks: make([]blocks, len(r.parts))}
 	for off := uint32(0); off < stripe.Unit; off += chunk.Block {
@@ -47,8 +47,8 @@ func (r *stripeReader) readColumn(c *column, from partSet) {
 	}
 }
 
-// mendColumn computes the data blocks that a column lacks, or else gives them up. It replaces none that was read: a
-// salvage keeps those even against the tables, since they are what mounts have been reading.
+// mendColumn computes the data blocks that a column lacks, or else gives them up. It replaces no block that was read: a
+// salvage keeps a block even if it contradicts the checksum tables, since mounts have been reading it.
 func (r *stripeReader) mendColumn(c *column) error {
 	k, data := int(r.g.K), firstParts(int(r.g.K))
 	sums, agreed := r.sumsAt(c.at)
@@ -80,8 +80,8 @@ func (r *stripeReader) mendColumn(c *column) error {
 	return nil
 }
 
-// sumsAt returns the checksums of the blocks at an offset of the data parts, none without a table, and whether all
-// tables agree on them.
+// sumsAt returns the checksums that the tables have for the data blocks at offset at of the parts, and whether all
+// tables agree. Without a table, sums is nil.
 func (r *stripeReader) sumsAt(at uint32) (sums []uint32, agreed bool) {
 	for i, t := range r.tables {
 		for part := range int(r.g.K) {

@@ -26,7 +26,7 @@ type shape struct {
 	fromRows, toRows uint32          // fromRows is 0 if the stripe is read straight into the window of the targets
 }
 
-// shapeOf checks an order, and finds the longest runs that fit into so many bytes of memory; 0: MaxMemory.
+// shapeOf checks an order, and chooses the largest windows that fit into memory bytes; 0: MaxMemory.
 func shapeOf(m *wire.Recode, memory int64) (shape, error) {
 	s := shape{to: copies}
 	if from := m.From.Stripe; from != nil {
@@ -99,7 +99,7 @@ func (s shape) flaw(m *wire.Recode) string {
 	return ""
 }
 
-// Memory returns the most bytes of buffers that Run uses for an order with that Config.Memory.
+// Memory returns the most bytes of buffers that Run uses for an order if Config.Memory is limit.
 func Memory(m *wire.Recode, limit int64) int64 {
 	s, err := shapeOf(m, limit)
 	if err != nil {

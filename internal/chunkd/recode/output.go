@@ -14,7 +14,7 @@ type output struct {
 	cluster Cluster
 	g       stripe.Geometry
 	writers []*writer
-	table   stripe.Sums  // without Bytes if no parity part is made
+	table   stripe.Sums  // the checksum table; its Bytes is nil if no parity part is written
 	failed  chunk.Server // the target whose error was returned
 }
 
@@ -53,7 +53,7 @@ func (o *output) each(do func(*writer) error) error {
 		if errs[i] == nil {
 			continue
 		}
-		if status.CodeOf(errs[i]) != status.OldEpoch { // for which the order is to blame
+		if status.CodeOf(errs[i]) != status.OldEpoch { // OldEpoch is the order's fault, not the target's
 			o.failed = w.to.Server
 		}
 		return fmt.Errorf("writing chunk %v to %s: %w", w.part.Chunk, w.to.Addr, errs[i])
@@ -86,7 +86,7 @@ func (o *output) write(win *window) error {
 	})
 }
 
-// commit writes the table, creates the chunks that have no data, and makes all durable.
+// commit writes the checksum table to the parity parts, creates the targets that got no data, and makes all durable.
 func (o *output) commit() error {
 	table := blocksOf(o.table.Bytes)
 	table.sum()
@@ -129,8 +129,8 @@ func (w *writer) write(off uint32, b blocks) error {
 	return nil
 }
 
-// send completes a write and sends it. Only the first may create the chunk: a later one must fail on a chunkserver that
-// has lost it meanwhile.
+// send fills in the common fields of a write, and sends it. Only the first write may create the chunk: a later one must
+// fail on a chunkserver that has lost the chunk meanwhile.
 func (w *writer) send(m *wire.Write, data []byte) error {
 	m.Chunk, m.Min, m.Version, m.Epoch = w.part.Chunk, wire.PartVersion, wire.PartVersion, w.order.Epoch
 	m.Reclaim, m.Part = w.order.Reclaim, true

@@ -11,18 +11,18 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// stripeReader reads the data of a stripe as it was written, whatever counts of it.
+// stripeReader reads the data of a stripe as it was written, including bytes that are no longer valid.
 type stripeReader struct {
 	cluster Cluster
 	g       stripe.Geometry
 	parts   []*source
-	mapped  partSet // no other part is read
+	mapped  partSet // parts whose extent map is known; no other part is read
 	tables  []table
-	failure error // the last one of any part
-	doubt   error // the last one of a part with a replica that is not damage
+	failure error // the last error of any part
+	doubt   error // the last error, other than damage, of a part that has a replica
 
 	salvage bool // see wire.Recode
-	// lose is told of each block that cannot be had, by its offset in the chunk; false: the order fails.
+	// lose is called with the chunk offset of each block that can be neither read nor decoded; false fails the order.
 	lose func(off uint32) bool
 
 	wrong   partSet
@@ -35,14 +35,14 @@ type table struct {
 	part int
 }
 
-// hasData reports whether the table has a checksum in a row that is not that of zeros.
+// hasData reports whether the table has, for a row, any checksum other than that of a block of zeros.
 func (t *table) hasData(g stripe.Geometry, row uint32) bool {
 	at, n := g.SumsRange(row*stripe.Unit, (row+1)*stripe.Unit)
 	return slices.ContainsFunc(t.Bytes[at-g.PartSize():][:n], func(b byte) bool { return b != 0 })
 }
 
-// openStripe reads the maps and the tables of all parts that answer. The parts in suspect are used only if there is a
-// table to check them against. For a salvage any number of parts will do, even without a table.
+// openStripe reads the extent maps and checksum tables of all parts that answer. The parts in suspect are used only if
+// there is a table to check them against. For a salvage any number of parts will do, even without a table.
 func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet, salvage bool) (*stripeReader, error) {
 	r := &stripeReader{cluster: c, g: stripe.Of(s.K, len(s.Parts)), salvage: salvage}
 	for i := range s.Parts {
@@ -78,7 +78,7 @@ func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet, s
 	return r, nil
 }
 
-// note keeps the failure of a part.
+// note records the error of a part.
 func (r *stripeReader) note(part int, err error) {
 	if r.failure = err; len(r.parts[part].loc.Replicas) > 0 && !isDamage(err) {
 		r.doubt = err
@@ -97,7 +97,7 @@ func (r *stripeReader) tooFew() error {
 	return fmt.Errorf("%v: %w", stripe.ErrTooFew, r.failure)
 }
 
-// hasData reports whether a row may have data. Where K parts have zeros all have, so no part that is missing has more.
+// hasData reports whether a row may have data. If K parts have only zeros in a row, so have all the missing ones.
 func (r *stripeReader) hasData(row uint32) bool {
 	if r.mapped.count() < int(r.g.K) && len(r.tables) == 0 {
 		return true
@@ -112,12 +112,12 @@ func (r *stripeReader) hasData(row uint32) bool {
 
 // rowState says which parts of a row of a window are to be read, and how that has ended.
 type rowState struct {
-	want         int // so many parts
+	want         int // how many parts are to be read
 	read, failed partSet
-	damaged      partSet // of the failed ones
+	damaged      partSet // the failed parts whose error was damage
 }
 
-// enter notes how the read of a part has ended.
+// enter records the result of reading a part.
 func (s *rowState) enter(part int, err error) {
 	if err == nil {
 		s.read |= 1 << part
@@ -171,8 +171,8 @@ func (r *stripeReader) load(w *window, needed func(row uint32) bool) error {
 	return r.unsure()
 }
 
-// fetch reads until each row has as many parts as it wants, or no other is left. A bad block fails all rows of its
-// read, so those that are short of parts then ask the damaged ones again, each for itself.
+// fetch reads until each row has as many parts as it wants, or no other part is left. One bad block fails all rows of
+// its read, so each row that is short of parts then retries the damaged parts by itself.
 func (r *stripeReader) fetch(w *window, rows []rowState) {
 	r.fetchRuns(w, rows, ioSize/stripe.Unit)
 	for i := range rows {
@@ -183,7 +183,7 @@ func (r *stripeReader) fetch(w *window, rows []rowState) {
 	r.fetchRuns(w, rows, 1)
 }
 
-// fetchRuns is one pass of fetch, with reads of at most so many rows. It prefers data parts.
+// fetchRuns is one pass of fetch, whose reads span up to most rows. It prefers data parts.
 func (r *stripeReader) fetchRuns(w *window, rows []rowState, most uint32) {
 	type piece struct {
 		part       int
@@ -219,8 +219,8 @@ func (r *stripeReader) fetchRuns(w *window, rows []rowState, most uint32) {
 	}
 }
 
-// undecided is the error for a row whose parts contradict each other. It withdraws what was found in other rows, since
-// that may rest on the very table that is wrong.
+// undecided returns the error for a row whose parts contradict each other. It also clears r.wrong, since the findings
+// in other rows may rest on a checksum table that is wrong.
 func (r *stripeReader) undecided(row uint32) error {
 	r.wrong = 0
 	return status.Errorf(status.Corrupt,

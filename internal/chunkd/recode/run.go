@@ -8,8 +8,8 @@ import (
 
 // Config describes the chunkserver that carries out an order.
 type Config struct {
-	Self chunk.Server // its replicas are read first
-	// Memory is the bytes of buffers that the order should keep to; 0: MaxMemory. With less its runs are shorter.
+	Self chunk.Server // this chunkserver, whose replicas are read first
+	// Memory is the most bytes of buffers that the order should use; 0: MaxMemory. Less memory means shorter reads.
 	Memory int64
 }
 
@@ -63,7 +63,7 @@ func (res *Result) run(c Cluster, m *wire.Recode, cfg Config) error {
 	return err
 }
 
-// open maps the sources of an order.
+// open fetches the extent maps of an order's sources.
 func open(c Cluster, m *wire.Recode, self chunk.Server) (*content, error) {
 	if m.What != wire.RecodeParts {
 		return openChunk(c, &m.From, self, m.Salvage)
@@ -77,7 +77,7 @@ func open(c Cluster, m *wire.Recode, self chunk.Server) (*content, error) {
 	return openParts(c, m.From.Stripe, self, rebuilt)
 }
 
-// convert writes all of in to out, and returns the bytes up to the last one that is not zero.
+// convert writes all of in to out, and returns the chunk's length without trailing zeros.
 func convert(c Cluster, in *content, out *output, s shape) (length uint32, err error) {
 	if err := out.open(); err != nil {
 		return 0, err

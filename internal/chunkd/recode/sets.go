@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/internal/data/stripe"
 )
 
-// partSet is some parts of a stripe: bit i for part i.
+// partSet is a set of a stripe's parts: bit i for part i.
 type partSet uint32
 
 // firstParts returns the parts below n.
@@ -18,7 +18,7 @@ func (s partSet) has(part int) bool { return s>>part&1 != 0 }
 
 func (s partSet) count() int { return bits.OnesCount32(uint32(s)) }
 
-// lowest returns s without all but its first n parts.
+// lowest returns the first n parts of s.
 func (s partSet) lowest(n int) partSet {
 	for s.count() > n {
 		s &= firstParts(bits.Len32(uint32(s)) - 1)
@@ -34,7 +34,7 @@ func (s partSet) all() iter.Seq[int] {
 	}
 }
 
-// unitSet is some units of a chunk, or of the padding of its last row.
+// unitSet is a set of a chunk's stripe units, including those that pad its last row.
 type unitSet [stripe.Units + stripe.MaxK]bool
 
 // inRow returns a function that reports whether a row of a geometry has one of the units.

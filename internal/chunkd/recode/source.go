@@ -16,7 +16,7 @@ import (
 type source struct {
 	cluster Cluster
 	loc     wire.ChunkLoc
-	filled  []wire.Range // after readMap
+	filled  []wire.Range // the extent map; set by readMap
 }
 
 // newSource returns a source that prefers the replica on the chunkserver self.
@@ -27,13 +27,13 @@ func newSource(c Cluster, loc wire.ChunkLoc, self chunk.Server) *source {
 	return &source{cluster: c, loc: loc}
 }
 
-// damageError is a chunkserver's word that it cannot read what it has stored. Bytes that change on the way are
-// status.Corrupt, too, but may come right the next time.
+// damageError is a chunkserver's report that it cannot read what it has stored. Bytes that change in transit are
+// status.Corrupt, too, but a retry may succeed.
 type damageError struct{ error }
 
 func (e damageError) Unwrap() error { return e.error }
 
-// answered wraps an error of the Cluster if it says so.
+// answered wraps an error from the Cluster in a damageError if it is status.Corrupt.
 func answered(err error) error {
 	if status.CodeOf(err) == status.Corrupt {
 		return damageError{err}
@@ -43,25 +43,26 @@ func answered(err error) error {
 
 func isDamage(err error) bool { return errors.As(err, new(damageError)) }
 
-// try calls ask for one replica after the other until it succeeds. Its error is damage only if that of each replica is.
+// try calls ask for one replica after the other, until a call succeeds. It returns a damageError only if all replicas
+// that have the version are damaged.
 func (s *source) try(ask func(wire.Replica) error) error {
 	var err error = status.Errorf(status.NoChunk, "no chunkserver has it")
 	for i, r := range s.loc.Replicas {
 		switch failure := ask(r); {
 		case failure == nil:
 			return nil
-		case i > 0 && status.CodeOf(failure) == status.StaleVersion: // it does not have the bytes
+		case i > 0 && status.CodeOf(failure) == status.StaleVersion: // this replica is outdated: keep the earlier error
 		case i == 0 || !isDamage(failure) || status.CodeOf(err) == status.StaleVersion:
 			err = failure
 		}
 	}
-	if status.CodeOf(err) == status.DiskFailed { // the master would take it for a disk of the server that has the order
+	if status.CodeOf(err) == status.DiskFailed { // the master would blame a disk of this chunkserver
 		err = status.Errorf(status.NoChunk, "%v", err)
 	}
 	return fmt.Errorf("reading chunk %v: %w", s.loc.Chunk, err)
 }
 
-// readMap asks which bytes have data.
+// readMap fetches the source's extent map into s.filled.
 func (s *source) readMap() error {
 	return s.try(func(r wire.Replica) error {
 		filled, err := s.cluster.Map(r, &wire.Map{Chunk: s.loc.Chunk, Min: s.loc.Min, Version: s.loc.Version})
@@ -80,7 +81,7 @@ func (s *source) readMap() error {
 	})
 }
 
-// runs returns the runs of data that reach into off..end. They are not cut.
+// runs returns the runs of data that overlap off..end, without cutting them to that range.
 func (s *source) runs(off, end uint32) []wire.Range {
 	first := sort.Search(len(s.filled), func(i int) bool { return s.filled[i].Off+s.filled[i].Len > off })
 	rest := s.filled[first:]

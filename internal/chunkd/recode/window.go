@@ -108,7 +108,7 @@ type window struct {
 	parts      []blocks
 }
 
-// newWindow returns a window with room for so many rows.
+// newWindow returns a window with room for the given number of rows.
 func newWindow(c Cluster, g stripe.Geometry, rows uint32) *window {
 	w := &window{g: g, parts: make([]blocks, g.Parts())}
 	for i := range w.parts {
@@ -159,8 +159,8 @@ func (w *window) encode() {
 	w.g.Encode(shards)
 }
 
-// decode computes the data units of a row that are not among K or more parts, with their checksums. It returns how many
-// those are.
+// decode computes a row's missing data units and their checksums from the K or more parts in from. It returns the
+// number of units computed.
 func (w *window) decode(row uint32, from partSet) int {
 	units := make([]blocks, len(w.parts))
 	for i := range units {
@@ -169,7 +169,8 @@ func (w *window) decode(row uint32, from partSet) int {
 	return decode(w.g, units, from)
 }
 
-// decode is window.decode for the same blocks of all parts. It leaves the parity as it is.
+// decode computes the data parts that are not in from, with their checksums, and returns their number. All of parts lie
+// at the same offset. The parity is left as it is.
 func decode(g stripe.Geometry, parts []blocks, from partSet) int {
 	missing := firstParts(int(g.K)) &^ from
 	if missing == 0 {

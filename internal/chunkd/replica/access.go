@@ -88,7 +88,8 @@ func AdmitWrite(e Epochs, tok *wire.Token, m *wire.Write) error {
 	return nil
 }
 
-// Change is what a write or an order does to a replica beside changing its bytes. The masters are to learn of it.
+// Change is what a write or an order does to a replica apart from changing its bytes. Changes are reported to the
+// masters.
 type Change uint8
 
 // The changes.
@@ -113,7 +114,7 @@ func PlanWrite(m *wire.Write, have chunk.Version, findErr error) (Change, error)
 	return Raised, nil
 }
 
-// CheckEpoch refuses a change by a write whose epoch is over.
+// CheckEpoch refuses a write from an old epoch if it would create the replica or raise its version.
 func (c Change) CheckEpoch(e Epochs, m *wire.Write) error {
 	if c == Unchanged {
 		return nil

@@ -15,7 +15,7 @@ const (
 	auditBatch = 4096 // replicas in one message
 )
 
-// Ledger is what a disk keeps for the case that it is set back: see segment.Ledger.
+// Ledger is what a disk stores to detect that it was rolled back: see segment.Ledger.
 type Ledger interface {
 	Stamp() uint32
 	SetStamp(stamp uint32) error
@@ -31,11 +31,11 @@ type Ledger interface {
 type AuditHost interface {
 	Replicas
 	Changed(change Change, ids ...chunk.ID)
-	// Ask calls the leader. The error is status.Unsupported if that does not know the request.
+	// Ask calls the leader. The error is status.Unsupported if the leader does not know the request.
 	Ask(m, reply wire.Message) error
 }
 
-// Auditor keeps a disk that was set back to an earlier copy of itself from serving old bytes.
+// Auditor keeps a disk that was rolled back to an earlier copy of itself from serving old bytes.
 //
 // A version rises when a lease begins, so the replicas that can lack writes of their version are those that were open
 // when the copy was taken. A disk cannot tell that from a restart. So its open replicas are doubted at each start, and
@@ -48,7 +48,8 @@ type Auditor struct {
 	confirmed bool // a leader has found the stamp to be the latest
 }
 
-// CheckTrusted refuses to read a replica that is doubted.
+// CheckTrusted refuses to read a doubted replica: one that was being written when its disk stopped, and that the leader
+// has not judged yet.
 func CheckTrusted(id chunk.ID, info Info) error {
 	if info.Doubted {
 		return status.Errorf(status.Again, "chunk %v was being written when its disk stopped, and awaits the master's check", id)
@@ -56,11 +57,11 @@ func CheckTrusted(id chunk.ID, info Info) error {
 	return nil
 }
 
-// Check shows the leader the stamp and the doubted replicas, and carries out its verdicts. It is due for each new
-// connection to a leader, and again until it reports that all is settled.
+// Check sends the leader the disk's stamp and doubted replicas, and carries out the verdicts. Call it for each new
+// connection to a leader, and again until it reports settled.
 func (a *Auditor) Check(h AuditHost) (settled bool, err error) {
 	doubted, stamp := a.Ledger.Doubted(), a.Ledger.Stamp()
-	if i := slices.IndexFunc(doubted, IsNote); i >= 0 { // they were raised with their replicas, and come last
+	if i := slices.IndexFunc(doubted, IsNote); i >= 0 { // notes sort last, and were raised with their replicas
 		for _, id := range doubted[i:] {
 			a.Ledger.Trust(id)
 		}
@@ -84,7 +85,7 @@ func (a *Auditor) Check(h AuditHost) (settled bool, err error) {
 		}
 	}
 	behind := reply.Stamp > stamp
-	if behind && a.confirmed && !isReadOnly(a.Disk) { // the process was set back with its disk
+	if behind && a.confirmed && !isReadOnly(a.Disk) { // the running process was rolled back with its disk
 		a.confirmed = false
 		a.Ledger.DoubtAll()
 	}
@@ -96,9 +97,9 @@ func (a *Auditor) Check(h AuditHost) (settled bool, err error) {
 	return settled && err == nil, err
 }
 
-// ShowDoubts only tells the leader which replicas of a disk are doubted, so that it deletes no other copy of them. It
-// needs no I/O of the disk, and leaves the verdicts to Check. It may run beside Check, but not beside Finalize: a stamp
-// that arrives after its successor looks set back.
+// ShowDoubts tells the leader which replicas of a disk are doubted, so that the leader deletes no other replica of
+// these chunks. It needs no disk I/O, and leaves the verdicts to Check. It may run concurrently with Check, but not
+// with Finalize: a stamp that arrives after its successor looks like a rollback.
 func ShowDoubts(disk uint64, l Ledger, ask func(m, reply wire.Message) error) error {
 	stamp := l.Stamp()
 	for ids := range slices.Chunk(slices.DeleteFunc(l.Doubted(), IsNote), auditBatch) {
@@ -127,14 +128,14 @@ func (a *Auditor) obey(h AuditHost, verdicts *wire.AuditReply) error {
 	return nil
 }
 
-// outdate gives a doubted replica version 0, which every master and every reader takes for stale. A disk that is only
-// read hides it instead. One that an order has stays doubted.
+// outdate gives a doubted replica version 0, which every master and every reader takes for stale. A read-only disk
+// hides the replica instead. A replica that an order has reserved stays doubted.
 func (a *Auditor) outdate(h AuditHost, id chunk.ID) error {
 	if begin(h, id, nil) != nil {
 		return nil
 	}
 	defer end(h, id)
-	if info, _ := a.Disk.Stat(id); !info.Doubted { // it was replaced meanwhile
+	if info, _ := a.Disk.Stat(id); !info.Doubted { // the replica was replaced meanwhile
 		return nil
 	}
 	defer h.Changed(Created, id)
@@ -145,7 +146,7 @@ func (a *Auditor) outdate(h AuditHost, id chunk.ID) error {
 	return a.Disk.SetVersion(id, 0)
 }
 
-// raiseStamp raises the stamp if the disk has taken writes since the last time, and shows it to the leader.
+// raiseStamp raises the disk's stamp if the disk was written since the last raise, and sends the stamp to the leader.
 func (a *Auditor) raiseStamp(h AuditHost) error {
 	if !a.Ledger.Written() {
 		return nil
@@ -160,8 +161,8 @@ func (a *Auditor) raiseStamp(h AuditHost) error {
 	return nil
 }
 
-// Finalize raises the stamp if that is due, and finalizes the open replicas whose leases are over. It reports whether any
-// were open.
+// Finalize raises the disk's stamp if the disk was written, asks the leader which leases of open replicas are over, and
+// marks those replicas as no longer open. It reports whether any were open.
 func (a *Auditor) Finalize(h AuditHost) (open bool, err error) {
 	list := a.Ledger.Open()
 	if len(list) == 0 || !a.confirmed || isReadOnly(a.Disk) {
@@ -171,7 +172,7 @@ func (a *Auditor) Finalize(h AuditHost) (open bool, err error) {
 		return true, err
 	}
 	for ids := range slices.Chunk(list, auditBatch) {
-		var ask wire.OldNotes // the same question: is the lease on that version over?
+		var ask wire.OldNotes // OldNotes asks what is needed here, too: is the lease on this version over?
 		for _, id := range ids {
 			if info, ok := a.Disk.Stat(id); ok {
 				ask.Notes = append(ask.Notes, wire.Copy{Chunk: id, Version: info.Version})

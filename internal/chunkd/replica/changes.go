@@ -50,7 +50,7 @@ func (c *Changes) Reports(batch int, stat func(chunk.ID) (wire.Copy, bool)) iter
 	}
 }
 
-// Copy is the replica as a report lists it, on the disk with an identity.
+// Copy returns the replica's entry for a wire.Report. disk is the ID of its disk.
 func (i Info) Copy(id chunk.ID, disk uint64) wire.Copy {
 	return wire.Copy{Chunk: id, Version: i.Version, Length: i.Length, Disk: disk, Damaged: i.Incomplete}
 }

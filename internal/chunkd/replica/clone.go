@@ -5,11 +5,12 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// clone creates a replica, without a note, that shares the bytes of another one. A target that has the version already
-// means a repeated order, and may have been written since: it only gets the origin, unless it is to be replaced.
+// clone creates a replica, without a note, that shares the bytes of another one. If the target already has the version,
+// the order is a repetition and the target may have been written since: it then only gets its origin, unless m.Replace
+// is set.
 func clone(h Host, m *wire.Clone) error {
 	defer pin(h, m.From)()
-	var had, d Disk // of the target, and of the source
+	var had, d Disk // the disks of the existing target, and of the source
 	err := begin(h, m.To, func() error {
 		target, err := findAt(h, m.To, m.ToVersion)
 		switch {
@@ -62,7 +63,7 @@ func cloneOn(d Disk, m *wire.Clone) error {
 	case err == nil:
 		err = d.Sync(origin)
 	case !has(d, m.To):
-		_ = d.Delete(origin) // it counts for nothing
+		_ = d.Delete(origin) // an origin without its replica is ignored
 	}
 	return err
 }

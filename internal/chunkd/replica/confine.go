@@ -8,10 +8,11 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// A mount with the cluster key could sign any token, so it is believed in all that a token leaves open. One with a
-// credential is not: its token has a wire.Binding, and these rules hold it to that.
+// A mount with the cluster key could sign any token, so it is trusted in all that a token leaves open. A mount with a
+// credential is not: its token has a wire.Binding, which the rules in this file enforce.
 
-// CheckBinding checks that a bound token may be used on a connection. floor is that of its key's wire.Revocation, or 0.
+// CheckBinding checks that a token with a wire.Binding may be used on a connection. floor is the lowest generation that
+// the wire.Revocation of its key allows, or 0.
 func CheckBinding(to *wire.Binding, floor uint32, encrypted bool) error {
 	switch {
 	case floor == wire.AllGenerations:
@@ -35,7 +36,7 @@ func ConfineRead(tok *wire.Token, to *wire.Binding, m *wire.Read) error {
 	return nil
 }
 
-// CheckTarget checks that a chunkserver belongs to the lease of a bound token.
+// CheckTarget checks that the chunkserver self is one of the lease's targets in a token's wire.Binding.
 func CheckTarget(tok *wire.Token, to *wire.Binding, self chunk.Server) error {
 	if _, ok := to.Targets.Addr(self); !ok {
 		return status.Errorf(status.BadToken, "chunk %v: the token is not for writes to chunkserver %v", tok.Chunk, self)
@@ -44,8 +45,8 @@ func CheckTarget(tok *wire.Token, to *wire.Binding, self chunk.Server) error {
 }
 
 // ConfineWrite checks that a write goes only to chunkservers of the lease, to each once and at its signed address. It
-// replaces the writer's word on epoch, creation and disks by the master's. So after a failover a write that creates or
-// raises a replica needs a new token.
+// overwrites the epoch, creation flag and disks in m with what the master has signed. So after a failover, a write that
+// creates or raises a replica needs a new token.
 func ConfineWrite(tok *wire.Token, to *wire.Binding, self chunk.Server, m *wire.Write) error {
 	if err := CheckTarget(tok, to, self); err != nil {
 		return err
@@ -63,7 +64,8 @@ func ConfineWrite(tok *wire.Token, to *wire.Binding, self chunk.Server, m *wire.
 	return nil
 }
 
-// ConfineReservation cuts a reservation to what a chunk takes that is written block by block, on the signed disks.
+// ConfineReservation limits a reservation to the signed disks, and to the space of one chunk that is written block by
+// block.
 func ConfineReservation(to *wire.Binding, m *wire.ReserveSpace) {
 	m.Bytes = min(m.Bytes, uint64(chunk.Pieces(0, chunk.Size))*wire.SpaceFor(0, 1))
 	m.Disks, m.Strict = to.Targets.AppendDisks(nil), to.Strict

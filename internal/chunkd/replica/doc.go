@@ -24,7 +24,7 @@
 // A [RecodeHost] runs package recode. Its own targets go through [BeginPart] and [CommitPart]; those of other
 // chunkservers arrive as writes with a [PartToken]. [SparseSpan] is the rule for reads of an overlay.
 //
-// # Disks that were set back
+// # Disks that were rolled back
 //
 // An [Auditor] for each disk has the leader judge the replicas that were being written when the disk was last in use.
 //

@@ -42,10 +42,10 @@ func checkEpoch(e Epochs, epoch uint64) error {
 // Fence keeps writes and orders away from replicas that must not change. The zero Fence admits everything. The caller
 // serializes its use.
 type Fence struct {
-	busy   map[chunk.ID]struct{}      // an order is changing the replica
+	busy   map[chunk.ID]struct{}      // replicas that an order is changing
 	closed map[chunk.ID]chunk.Version // writes at this version and below are refused
 	moving map[chunk.ID]bool          // the replica is being moved to another disk; true: it was used meanwhile
-	pinned map[chunk.ID]int           // orders that read the replica on its disk
+	pinned map[chunk.ID]int           // the number of orders that read the replica, which must stay on its disk
 }
 
 // Begin reserves a replica for an order until End, if no other order has it and check, which may be nil, agrees.
@@ -110,7 +110,8 @@ func (f *Fence) unpin(id chunk.ID) {
 	}
 }
 
-// beginMove watches a replica until endMove, unless an order or another move has it.
+// beginMove starts to watch a replica for writes and orders, until endMove. It fails if an order or another move is
+// using the replica.
 func (f *Fence) beginMove(id chunk.ID) error {
 	_, busy := f.busy[id]
 	if _, moving := f.moving[id]; busy || moving || f.pinned[id] > 0 {

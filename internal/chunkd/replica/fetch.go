@@ -28,8 +28,9 @@ func TrySources(loc *wire.ChunkLoc, self chunk.Server, first int, ask func(wire.
 	return cmp.Or(failure, status.Errorf(status.NoChunk, "no other server to copy from"))
 }
 
-// MapDamaged begins a copy with wire.Replicate.Heal. It asks all servers of loc for their maps, and returns one of them
-// and the servers that have given theirs. all: no other can have a block, so what these lack is lost.
+// MapDamaged begins a copy with wire.Replicate.Heal. It asks all servers of loc for their extent maps, and returns the
+// servers that answered and one of the maps. all is true if no other server can have the chunk's version, so that a
+// block which sources lack is lost.
 func MapDamaged(
 	loc wire.ChunkLoc, ask func(wire.Replica) ([]wire.Range, error),
 ) (sources wire.ChunkLoc, ranges []wire.Range, all bool, err error) {
@@ -52,8 +53,9 @@ func MapDamaged(
 	return sources, ranges, all, err
 }
 
-// CopyAround goes on with a range whose copy has failed with err. If that is damage, it has both halves copied, each
-// from any source, and so on down to the blocks. lose is given those that no source has, and may refuse.
+// CopyAround continues after the copy of range g has ended with err. If err is status.Corrupt, it calls try for both
+// halves, and so on down to single blocks. lose is called for each block that no source can read, and may return an
+// error to stop.
 func CopyAround(g wire.Range, err error, try func(wire.Range) error, lose func(wire.Range, error) error) error {
 	if status.CodeOf(err) != status.Corrupt {
 		return err
@@ -95,7 +97,7 @@ func Blocks(ranges []wire.Range, size uint32) iter.Seq[wire.Range] {
 	}
 }
 
-// Runs groups the Blocks of ranges: each group lies between two multiples of so many blocks, and has at most so many.
+// Runs groups the Blocks of ranges. A group has at most blocks members, and crosses no multiple of size*blocks.
 func Runs(ranges []wire.Range, size, blocks uint32) iter.Seq[[]wire.Range] {
 	return func(yield func([]wire.Range) bool) {
 		var run []wire.Range

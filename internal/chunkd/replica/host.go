@@ -10,8 +10,8 @@ import (
 
 // Replicas is the replicas of a chunkserver, on all its disks.
 type Replicas interface {
-	// Lock returns the Fence of a chunk at a moment when no write is between Fence.Writable and the disk. Until Unlock
-	// nothing is called that waits for a disk.
+	// Lock returns the Fence of a chunk at a moment when no write is between Fence.Writable and the disk. The caller
+	// must not wait for a disk until Unlock.
 	Lock(id chunk.ID) *Fence
 	Unlock(id chunk.ID)
 
@@ -24,9 +24,10 @@ type Host interface {
 	Epochs
 	Replicas
 
-	// ChooseDisk returns the disk for a new replica: one of among, if there are any, and none that drains.
+	// ChooseDisk returns the disk for a new replica: one of among, unless that is empty, and none that is being
+	// drained.
 	ChooseDisk(among []uint64) (Disk, error)
-	// Drain takes in which disks drain.
+	// Drain records which disks are being drained.
 	Drain(m *wire.DrainDisks)
 	// EachDisk calls do for all disks of the map, in parallel if it can, and returns one of the errors.
 	EachDisk(chunks map[Disk][]chunk.ID, do func(Disk, []chunk.ID) error) error
@@ -39,7 +40,7 @@ type Host interface {
 
 // Disk is the chunk store of one disk. Its changes are durable when they return. Values must be comparable.
 type Disk interface {
-	ID() uint64 // its identity
+	ID() uint64 // the disk's identity
 	Stat(id chunk.ID) (Info, bool)
 	Sync(ids []chunk.ID) error
 	SetVersion(id chunk.ID, v chunk.Version) error
@@ -48,7 +49,7 @@ type Disk interface {
 	Trim(m *wire.Trim) error
 	// Read fills p from the start of a chunk that has version v.
 	Read(id chunk.ID, v chunk.Version, p []byte) error
-	// Checksums returns the checksum of each DigestBlock of a chunk. If it succeeds, that is not Incomplete any more.
+	// Checksums returns the checksum of each DigestBlock of a chunk. Success clears the replica's Info.Incomplete.
 	Checksums(id chunk.ID, info Info) ([]uint32, error)
 	// Import fetches a chunk from other servers. It replaces the disk's replica in one step, and only when it is whole.
 	Import(m *wire.Replicate) error
@@ -56,8 +57,8 @@ type Disk interface {
 	ImportMany(list []*wire.Replicate) []error
 }
 
-// ReadOnlyDisk is a Disk that may take no changes. Such a one refuses them with status.ReadOnly, but for Delete, which
-// holds until the disk is opened again.
+// ReadOnlyDisk is a Disk that may be read-only. While it is, changes fail with status.ReadOnly, except for Delete,
+// which hides the replicas until the disk is opened again.
 type ReadOnlyDisk interface {
 	Disk
 	ReadOnly() bool
@@ -67,11 +68,11 @@ type ReadOnlyDisk interface {
 type Info struct {
 	Version chunk.Version
 	Length  uint32 // bytes up to the end of the last data
-	Writes  uint64 // taken at Version
+	Writes  uint64 // the number of writes at Version
 
-	Open       bool // it was written, and the end of that lease is not known
+	Open       bool // the replica was written under a lease that is not known to have ended
 	Doubted    bool // see Auditor
-	Incomplete bool // it may have blocks that are lost in all copies
+	Incomplete bool // the replica may lack blocks that are lost in all copies
 }
 
 // DigestBlock is the unit of wire.DigestReply.Blocks, in bytes.

@@ -8,9 +8,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Chunks that share bytes at their source go on sharing them at the target. The master names a chunk's kin, at versions
-// at which their bytes cannot change any more. Disk.Import asks the source which bytes the chunk has in common with
-// them, takes those from the kin on its own disk, and fetches the rest.
+// Chunks that share bytes at their source go on sharing them at the target. The master names a chunk's kin, the chunks
+// with which it shares extents, at versions at which their bytes cannot change any more. Disk.Import asks the source
+// which bytes the chunk has in common with them, takes those from the kin on its own disk, and fetches the rest.
 //
 // Copies of one version differ only behind Valid, where some may be trimmed and others may have got zeros from those. So
 // the master says how far each of the kin counts. A trim may also come while a family is being copied. Therefore all its
@@ -19,10 +19,10 @@ import (
 // SharingDisk is a Disk that knows which of its replicas share bytes.
 type SharingDisk interface {
 	Disk
-	// Kin returns a replica and those with which it shares bytes; nil: there are none. Once late reports true it
-	// returns some of them.
+	// Kin returns a replica and the replicas with which it shares bytes; nil: there are none. Once late reports true,
+	// Kin stops searching and returns those found so far.
 	Kin(id chunk.ID, late func() bool) []wire.Relative
-	// Shares reports whether there are any, without a search for them.
+	// Shares reports whether a replica shares bytes with any other, without searching for them.
 	Shares(id chunk.ID) bool
 }
 
@@ -57,23 +57,24 @@ func findKin(h Host, m *wire.FindKin) *wire.KinReply {
 	return reply
 }
 
-// Heir is a copy in the making, on a disk that may have some of its kin.
+// Heir is a replica that is being copied to a disk which may have chunks that it can share bytes with.
 type Heir interface {
 	// Has reports whether the disk has a chunk at its version.
 	Has(k wire.Copy) bool
-	// Ask returns the answer of a source; after an error, nothing.
+	// Ask asks the source r which bytes the chunks in m share. After an error it returns nil.
 	Ask(r wire.Replica, m *wire.Common) []wire.CommonRun
-	// Check reads bytes of a chunk on the disk.
+	// Check reads bytes of a chunk on the disk, to verify that they are undamaged.
 	Check(k wire.Copy, g wire.Range) error
-	// Share gives the copy bytes of a chunk on the disk, if that still has its version and has no hole there.
+	// Share makes the new replica share range g with chunk k on the disk, if k still has its version and no hole in g.
 	Share(k wire.Copy, g wire.Range) error
 }
 
 // checkedBlock is the most that one Heir.Check reads.
 const checkedBlock = 1 << 20
 
-// Inherit has a copy share what it can of some ranges with its kin, and returns the rest, which is to be fetched. It asks
-// the sources other than self until one has an answer: that which is being drained may have lost the kin already.
+// Inherit makes a new replica share as much of ranges as it can with the chunks in m.Kin, and returns the rest, which
+// is to be fetched. It asks the sources other than self until one names common bytes: a source that is being drained
+// may have lost m.Kin already.
 func Inherit(h Heir, m *wire.Replicate, self chunk.Server, ranges []wire.Range) []wire.Range {
 	ask, checked := &wire.Common{Of: wire.Copy{Chunk: m.Loc.Chunk, Version: m.Loc.Version}}, uint32(0)
 	for i, k := range m.Kin {
@@ -105,8 +106,8 @@ func Inherit(h Heir, m *wire.Replicate, self chunk.Server, ranges []wire.Range) 
 	return chunk.Without(ranges, shared)
 }
 
-// readable returns those bytes of some ranges that can be read of a chunk. Else the repair of a damaged copy could take
-// over its very damage, from a version in which that has not been noticed yet.
+// readable returns the parts of ranges that can be read from chunk k. Without this check the repair of a damaged
+// replica could share the damaged bytes again, from a chunk in which the damage has not been noticed yet.
 func readable(h Heir, k wire.Copy, ranges []wire.Range) []wire.Range {
 	var bad []wire.Range
 	for b := range Blocks(ranges, checkedBlock) {
@@ -128,8 +129,8 @@ func within(ranges []wire.Range, g wire.Range) (list []wire.Range) {
 	return list
 }
 
-// besideKin returns the disk that has most of a chunk's kin, if that takes new replicas and is among some disks, or there
-// are none of those; else it asks otherwise.
+// besideKin returns the disk that has the most chunks of kin, if that disk takes new replicas. If among is not empty,
+// only its disks count. Without such a disk, besideKin returns the result of otherwise.
 func besideKin(h Host, kin []wire.Copy, among []uint64, otherwise func() (Disk, error)) (Disk, error) {
 	var best uint64
 	count := map[uint64]int{}
@@ -148,16 +149,17 @@ func besideKin(h Host, kin []wire.Copy, among []uint64, otherwise func() (Disk, 
 	return otherwise()
 }
 
-// turns is the order in which the chunks of a wire.ReplicateMany are copied: the first turn has those without a family
-// and one of each family, each further turn the next of each family. So a chunk finds the kin before it in place.
+// turns is the order in which the chunks of a wire.ReplicateMany are copied. A family is a set of chunks that share
+// bytes. The first turn has the chunks without a family and one of each family; each further turn has the next of each
+// family. So a chunk finds the earlier members of its family in place.
 type turns struct {
-	list   [][]int         // indexes of Copies
-	family map[int]*family // of those that have one
+	list   [][]int         // for each turn, indexes of Copies
+	family map[int]*family // by index of Copies; only for chunks that have a family
 }
 
-// family is one of wire.ReplicateMany.Families.
+// family is a set of chunks that share bytes: one of wire.ReplicateMany.Families.
 type family struct {
-	there  []wire.Copy // members that this server has, first those that the order has made
+	there  []wire.Copy // members that this server has, beginning with those that the order has copied
 	made   uint32
 	wanted int
 }
@@ -190,7 +192,7 @@ func newTurns(m *wire.ReplicateMany) *turns {
 	return t
 }
 
-// order returns the order for the chunk at an index of a batch.
+// order returns the wire.Replicate for m.Copies[i].
 func (t *turns) order(m *wire.ReplicateMany, i int) *wire.Replicate {
 	k := m.Copies[i]
 	one := &wire.Replicate{Epoch: m.Epoch, Version: k.Version, Loc: wire.ChunkLoc{
@@ -207,7 +209,7 @@ func (t *turns) order(m *wire.ReplicateMany, i int) *wire.Replicate {
 	return one
 }
 
-// made notes that the chunk at an index is in place.
+// made records that chunk i of the batch was copied, so that later members of its family can share its bytes.
 func (t *turns) made(i int, m *wire.Replicate) {
 	if f := t.family[i]; f != nil {
 		f.there = append([]wire.Copy{{Chunk: m.Loc.Chunk, Version: m.Version, Length: m.Loc.Valid}}, f.there...)

@@ -8,16 +8,17 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// LogHost is a Host whose disks may wait for the logs on their SSDs. They go on without only at the master's order.
+// LogHost is a Host whose disks may wait for their write-ahead logs on an SSD. A disk goes on without its log only at
+// the master's order.
 type LogHost interface {
-	// Waiting lists those disks as they are without their logs.
+	// Waiting lists the disks that wait for their logs, in the state that they have without them.
 	Waiting() []WaitingDisk
 }
 
-// WaitingDisk is a disk that waits for its log.
+// WaitingDisk is a disk that waits for its write-ahead log.
 type WaitingDisk interface {
 	Stat(id chunk.ID) (Info, bool)
-	// Discard ends the wait if it is for that log. The disk then is a LostLogDisk.
+	// Discard ends the wait if the disk is waiting for the given log. The disk then becomes a LostLogDisk.
 	Discard(log uint64)
 }
 
@@ -28,7 +29,8 @@ func waitingDisks(h Host) ([]WaitingDisk, error) {
 	return nil, status.Errorf(status.Unsupported, "this chunkserver has no logs")
 }
 
-// findWhole carries out the order. A replica ceases to be open behind its last write, so a log has nothing of one that has.
+// findWhole answers a wire.FindWhole: which of copies a waiting disk has complete without its log. A replica ceases to
+// be open only after its last write, so the log has nothing of a replica that is not open.
 func findWhole(h Host, copies []wire.Copy) (wire.Message, error) {
 	disks, err := waitingDisks(h)
 	reply := &wire.WholeReply{}
@@ -44,7 +46,7 @@ func findWhole(h Host, copies []wire.Copy) (wire.Message, error) {
 	return reply, err
 }
 
-// discardLogs carries out the order.
+// discardLogs carries out a wire.DiscardLogs: the disks that wait for these logs go on without them.
 func discardLogs(h Host, logs []uint64) error {
 	disks, err := waitingDisks(h)
 	for _, d := range disks {
@@ -62,16 +64,16 @@ type LostLogDisk interface {
 	Disk
 	// Writer is the chunkserver that had the disk at the crash.
 	Writer() chunk.Server
-	// Doubted is that of its Ledger.
+	// Doubted is Ledger.Doubted of the disk.
 	Doubted() []chunk.ID
 	// MakeEmpty makes replicas without data at version 0, of those chunks that no disk of the chunkserver has.
 	MakeEmpty(ids []chunk.ID) error
 	ClearLogLost() error
 }
 
-// DiscardSuspects gives version 0 to the replicas that may have lost acknowledged writes, and returns how many they were.
-// From then on the disk is like any other, for every leader. ask calls the same leader each time. After an error it is
-// begun again.
+// DiscardSuspects gives version 0 to the replicas that may have lost acknowledged writes, and returns their number.
+// From then on the disk is like any other, for every leader. ask must call the same leader each time. After an error,
+// call DiscardSuspects again.
 func DiscardSuspects(d LostLogDisk, ask func(m, reply wire.Message) error) (discarded int, err error) {
 	round := func(m *wire.Audit) (next uint32, err error) {
 		var reply wire.AuditReply
@@ -99,7 +101,8 @@ func DiscardSuspects(d LostLogDisk, ask func(m, reply wire.Message) error) (disc
 	return discarded, d.ClearLogLost()
 }
 
-// discard carries out a list of suspects. A disk that is only read hides them.
+// discard gives version 0 to the replicas that the leader suspects of having lost writes. A read-only disk hides them
+// instead.
 func discard(d LostLogDisk, suspects []wire.Suspect) (discarded int, err error) {
 	var absent []chunk.ID
 	for _, k := range suspects {
@@ -125,8 +128,8 @@ func discard(d LostLogDisk, suspects []wire.Suspect) (discarded int, err error) 
 	return discarded, d.MakeEmpty(absent)
 }
 
-// zero gives a replica version 0. Its count of writes stays if that is of the chunk's present version, so that the best of
-// several such replicas can be told.
+// zero gives a replica version 0. The replica keeps its count of writes only if it had the chunk's current version, so
+// that the master can pick the best of several such replicas.
 func zero(d Disk, k wire.Suspect, info Info) error {
 	if info.Version < k.Version && info.Writes > 0 {
 		if err := d.SetVersion(k.Chunk, info.Version+1); err != nil {

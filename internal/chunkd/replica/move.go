@@ -25,18 +25,17 @@ import (
 type MoveHost interface {
 	Replicas
 
-	// Hold is Lock that lasts until Release, and makes writes and orders for the chunk wait meanwhile. It holds the
-	// chunk only if check agrees.
+	// Hold makes writes and orders for a chunk wait until Release. It holds the chunk only if check returns nil.
 	Hold(id chunk.ID, check func(*Fence) error) error
 	Release(id chunk.ID)
 
-	// Movable says why a replica must stay where it is.
+	// Movable returns nil, or the reason why a replica must stay on its disk.
 	Movable(id chunk.ID) error
 	// Serves reports whether Find looks at a disk.
 	Serves(Disk) bool
 	// Transfer begins to copy from one disk to another.
 	Transfer(from, to Disk) Transfer
-	// Moving says that replicas are on both disks, and will leave the old one; Moved that this has ended.
+	// Moving announces that replicas are on both disks and about to leave the old one. Moved announces the end of that.
 	Moving(ids []chunk.ID)
 	Moved(ids []chunk.ID)
 }
@@ -51,16 +50,16 @@ type Transfer interface {
 	Close()
 }
 
-// move is one batch on its way.
+// move is the state of one call of Move.
 type move struct {
 	h        MoveHost
 	from, to Disk
-	left     []chunk.ID // that have not failed
+	left     []chunk.ID // the replicas that have not failed so far
 	failed   map[chunk.ID]error
 }
 
-// Move moves replicas from one disk to another, and returns the error of each that has stayed.
-// One that has another version than the given one stays.
+// Move moves replicas from one disk to another, and returns the error of each that has stayed. A replica stays if its
+// version differs from the one in copies.
 func Move(h MoveHost, from, to Disk, copies []wire.Copy) map[chunk.ID]error {
 	m := &move{h: h, from: from, to: to, failed: map[chunk.ID]error{}}
 	for _, k := range copies {
@@ -75,7 +74,7 @@ func Move(h MoveHost, from, to Disk, copies []wire.Copy) map[chunk.ID]error {
 	defer t.Close()
 
 	m.all(func() error { return from.Sync(slices.Concat(m.left, notesOn(from, m.left))) })
-	m.all(func() error { return deleteAll(to, notesOn(to, m.left)) }) // of a move that a crash has ended
+	m.all(func() error { return deleteAll(to, notesOn(to, m.left)) }) // left by a crash during an earlier move
 	noted := notesOn(from, m.left)
 	m.batch(slices.Concat(m.left, noted), t.Stage)
 
@@ -87,7 +86,7 @@ func Move(h MoveHost, from, to Disk, copies []wire.Copy) map[chunk.ID]error {
 	return m.failed
 }
 
-// each does a step for each replica that is left.
+// each runs step for each replica that has not failed, and records the failures.
 func (m *move) each(step func(chunk.ID) error) {
 	m.left = slices.DeleteFunc(m.left, func(id chunk.ID) bool {
 		err := step(id)
@@ -160,8 +159,8 @@ func (m *move) release(ids []chunk.ID) {
 	}
 }
 
-// leave deletes the old replicas, whose copies are durable. Where that fails on a disk that goes on serving, the copies
-// are deleted instead: writes must not find two.
+// leave deletes the old replicas, once their copies are durable. If that fails on a disk that goes on serving, it
+// deletes the copies instead: writes must not find two replicas.
 func (m *move) leave() error {
 	if !m.h.Serves(m.to) {
 		return status.Errorf(status.DiskFailed, "disk %016x has left during a move", m.to.ID())
@@ -180,7 +179,7 @@ func (m *move) leave() error {
 		m.each(func(id chunk.ID) error { return m.failed[id] })
 		return deleteAll(m.to, stayed)
 	}
-	_ = deleteAll(m.from, notesOn(m.from, ids)) // a note without its replica counts for nothing, and expires
+	_ = deleteAll(m.from, notesOn(m.from, ids)) // a note without its replica is ignored, and expires
 	return nil
 }
 
@@ -199,14 +198,14 @@ func deleteAll(d Disk, ids []chunk.ID) error {
 	return d.Delete(ids)
 }
 
-// Supersedes reports whether a second replica of a chunk may have writes that the one which has served so far lacks:
-// it has the same version, and has taken more. That is so if a move was cut short, and a writer went on while one of
-// the two disks was away. If their bytes differ, the second one stays.
+// Supersedes reports whether a second replica of a chunk may have writes that the one served so far lacks: it has the
+// same version and more writes. That happens if a move was interrupted, and a writer went on while one of the two disks
+// was absent. If their bytes differ, the second replica is kept.
 func Supersedes(second, served Info) bool {
 	return second.Version == served.Version && second.Writes > served.Writes
 }
 
-// moveCopies carries out the order. The replicas of one disk go to one other, where they lie together.
+// moveCopies carries out a wire.MoveCopies. The replicas of one disk all go to the same disk, where they lie together.
 func moveCopies(h Host, m *wire.MoveCopies) (wire.Message, error) {
 	mover, ok := h.(MoveHost)
 	if !ok {

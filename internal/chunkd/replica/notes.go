@@ -54,7 +54,7 @@ func peekNote(h Host, id chunk.ID) (wire.Message, error) {
 	return noteBeside(d, id, info.Version)
 }
 
-// noteBeside reads the note of a replica of some version.
+// noteBeside returns the wire.NoteReply for a replica that has the given version, with its note if it has one.
 func noteBeside(d Disk, id chunk.ID, version chunk.Version) (wire.Message, error) {
 	reply := &wire.NoteReply{Version: version}
 	note, ok := d.Stat(NoteOf(id))
@@ -70,9 +70,9 @@ func noteBeside(d Disk, id chunk.ID, version chunk.Version) (wire.Message, error
 	return reply, nil
 }
 
-// raiseNote raises a note with its replica when the lease goes on without a failed replica: what the writer has synced
-// must count as before. A note of the lease has the version just below the new one; one from before the lease is older.
-// A master that skips versions says with Max that all from Min on belong to the lease.
+// raiseNote raises the version of a note with that of its replica, when a lease goes on without a failed replica: what
+// the writer has synced must stay valid. A note belongs to the lease if it has the version just below the new one, or,
+// if the master skips versions (m.Max+1 == m.Version), any from m.Min on. An older note is not raised.
 func raiseNote(d Disk, m *wire.SetVersion) error {
 	note, ok := d.Stat(NoteOf(m.Chunk))
 	ofLease := note.Version+1 == m.Version || m.Max+1 == m.Version && note.Version >= m.Min

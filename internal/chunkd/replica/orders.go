@@ -109,7 +109,7 @@ func reopen(h Host, id chunk.ID) {
 	h.Unlock(id)
 }
 
-// pin keeps a replica from moving to another disk until the result is called.
+// pin keeps a replica from moving to another disk until unpin is called.
 func pin(h Host, id chunk.ID) (unpin func()) {
 	h.Lock(id).pin(id)
 	h.Unlock(id)
@@ -191,8 +191,9 @@ func setVersion(h Host, m *wire.SetVersion) error {
 	return nil
 }
 
-// beginRaise reserves the replica of a SetVersion. If there is none, it closes the old version: the master may give this
-// chunkserver the chunk anew, and a late write must not create it first, at a version that nothing can raise any more.
+// beginRaise reserves the replica of a SetVersion. If there is no replica, it refuses writes at the old version from
+// now on: the master may give this chunkserver the chunk anew, and a late write must not create it first, at a version
+// that nothing can raise any more.
 func beginRaise(h Host, m *wire.SetVersion) (d Disk, info Info, err error) {
 	f := h.Lock(m.Chunk)
 	defer h.Unlock(m.Chunk)
@@ -208,7 +209,8 @@ func beginRaise(h Host, m *wire.SetVersion) (d Disk, info Info, err error) {
 	return d, info, err
 }
 
-// trim drops bytes that do not count. A late order finds a higher version, if anything was written since.
+// trim drops a replica's bytes from m.Off on. If anything was written since the order, the version is higher and the
+// order fails.
 func trim(h Host, m *wire.Trim) error {
 	var d Disk
 	err := begin(h, m.Chunk, func() (err error) {
@@ -254,7 +256,7 @@ func digest(h Host, m *wire.Digest) (wire.Message, error) {
 	return reply, nil
 }
 
-// mapOf lists where a replica has data.
+// mapOf returns a replica's extent map: the ranges in which it has data.
 func mapOf(h Host, id chunk.ID) (wire.Message, error) {
 	coder, ok := h.(RecodeHost)
 	if !ok {

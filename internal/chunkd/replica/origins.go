@@ -23,7 +23,7 @@ func OriginOf(id chunk.ID) chunk.ID { return id | NoteBit | originBit }
 // IsOrigin reports whether an ID is that of an origin.
 func IsOrigin(id chunk.ID) bool { return IsNote(id) && id&originBit != 0 }
 
-// Beside lists the IDs of what may be stored beside a replica.
+// Beside returns the IDs of a replica's note and origin, which may be stored on its disk.
 func Beside(id chunk.ID) []chunk.ID { return []chunk.ID{NoteOf(id), OriginOf(id)} }
 
 // ReplicaOf returns the chunk that a note or an origin belongs to, and any other ID as it is.
@@ -86,8 +86,8 @@ func putOrigin(d Disk, id chunk.ID, origin string) error {
 	return keeper.PutOrigin(id, []byte(origin))
 }
 
-// copyOrigins gives replicas that have just been copied to a disk the origins that they have at the first source which
-// answers. A copy counts without: its bytes matter more, and other replicas have the origin, too.
+// copyOrigins fetches and stores the origins of replicas that were just copied to d, from the first source that
+// answers. It ignores errors: the data matters more, and other replicas have the origin, too.
 func copyOrigins(h Host, d Disk, from []wire.Replica, ids ...chunk.ID) {
 	asker, ok := h.(OriginHost)
 	if !ok || len(ids) == 0 {

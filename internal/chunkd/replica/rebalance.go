@@ -11,14 +11,14 @@ import (
 // full. Data goes only from a disk above its level to one below, and never past the level of either, so that nothing
 // moves twice.
 
-// Shares of a disk's size.
+// Thresholds of rebalancing, as fractions of a disk's size.
 const (
-	rebalanceFrom = 0.05 // between the fullest and the emptiest disk, at which rebalancing begins
-	rebalanceTo   = 0.01 // at which it ends
-	fillMost      = 0.88 // beyond which a disk takes nothing from others
+	rebalanceFrom = 0.05 // the gap between the fullest and the emptiest disk at which rebalancing begins
+	rebalanceTo   = 0.01 // the gap at which rebalancing ends
+	fillMost      = 0.88 // a disk that is fuller takes no chunks from others
 )
 
-// DiskUse describes a disk that may give and take.
+// DiskUse describes a disk that takes part in rebalancing.
 type DiskUse struct {
 	ID          uint64
 	Labels      string
@@ -29,10 +29,10 @@ type DiskUse struct {
 
 // Rebalancer chooses the disks between which chunks move. The zero value has not begun.
 type Rebalancer struct {
-	begun map[string]bool // by labels
+	begun map[string]bool // by labels: whether rebalancing is in progress
 }
 
-// level is a disk with the bytes that it has too many; too few if negative.
+// level is a disk with its excess: the bytes above its even share, negative if it has less.
 type level struct {
 	DiskUse
 	excess float64
@@ -41,9 +41,9 @@ type level struct {
 func (l level) share() float64 { return l.excess / float64(l.Total) }
 func (l level) room() float64  { return fillMost*float64(l.Total) - float64(l.Used) }
 
-// levels returns the disks that have some labels, the one that is farthest above its level first.
+// levels returns the disks that have the given labels, the one with the largest excess for its size first.
 func levels(disks []DiskUse, labels string) (list []level) {
-	var used, even float64 // the bytes that the disks without a mark share, and their size
+	var used, even float64 // the bytes that the disks without Empty or Fill are to share, and their total size
 	emptying, filling := false, false
 	for _, d := range disks {
 		if d.Labels != labels || d.Total == 0 {
@@ -68,7 +68,7 @@ func levels(disks []DiskUse, labels string) (list []level) {
 			l.excess = min(-l.room(), 0)
 		default:
 			l.excess = float64(l.Used) - max(used, 0)/even*float64(l.Total)
-			if emptying && filling { // the one is to go to the other
+			if emptying && filling { // chunks of Empty disks should go to the Fill disks
 				l.excess = min(l.excess, 0)
 			}
 		}
@@ -83,7 +83,7 @@ func budget(from, to level) uint64 {
 	switch {
 	case to.Empty || from.excess <= 0:
 		return 0
-	case from.Empty: // its last chunks must go somewhere
+	case from.Empty: // the last chunks of an Empty disk must go somewhere
 		bytes = max(-to.excess, chunk.Size)
 	}
 	return uint64(max(min(bytes, to.room()), 0))
@@ -104,7 +104,7 @@ func Budget(disks []DiskUse, from, to uint64) uint64 {
 	return budget(list[a], list[b])
 }
 
-// Next chooses two disks, among those that may give and take now; false: nothing is to be moved between those.
+// Next chooses the disks for the next move, among those that gives and takes allow; false: there is nothing to move.
 func (r *Rebalancer) Next(disks []DiskUse, gives, takes func(id uint64) bool) (from, to uint64, ok bool) {
 	var seen []string
 	for _, d := range disks {
@@ -126,7 +126,8 @@ func (r *Rebalancer) Next(disks []DiskUse, gives, takes func(id uint64) bool) (f
 	return 0, 0, false
 }
 
-// note takes in how far the disks with some labels are apart, and reports whether they are being evened out.
+// note records the gap between the fullest and the emptiest disk with labels, and reports whether these disks are being
+// rebalanced.
 func (r *Rebalancer) note(labels string, apart float64) bool {
 	switch {
 	case apart <= rebalanceTo:

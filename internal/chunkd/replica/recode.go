@@ -6,7 +6,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// RecodeHost is a Host that knows stripes.
+// RecodeHost is a Host that supports erasure coding.
 type RecodeHost interface {
 	// Recode carries out an order with package recode.
 	Recode(m *wire.Recode) *wire.RecodeReply
@@ -61,8 +61,8 @@ func PartToken(id chunk.ID, epoch uint64, now int64) wire.Token {
 	return tok
 }
 
-// BeginPart reserves a target of a wire.Recode on the chunkserver that has the order, until EndPart, and returns the
-// disk for it. The chunk must not exist: its number is used once.
+// BeginPart reserves a local target of a wire.Recode until EndPart, and returns the disk for it. The chunk must not
+// exist: its ID is used only once.
 func BeginPart(h Host, part *wire.Part) (d Disk, err error) {
 	err = begin(h, part.Chunk, func() (err error) {
 		if _, _, err = h.Find(part.Chunk); err == nil {
@@ -76,7 +76,7 @@ func BeginPart(h Host, part *wire.Part) (d Disk, err error) {
 	return d, err
 }
 
-// CommitPart has commit put the chunk of BeginPart in place, unless the epoch of its order is over.
+// CommitPart calls commit to put the chunk of BeginPart in place, unless the order's epoch is over.
 func CommitPart(h Host, id chunk.ID, epoch uint64, commit func() error) error {
 	if err := checkEpoch(h, epoch); err != nil {
 		return err

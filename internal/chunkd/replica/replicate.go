@@ -29,8 +29,8 @@ func replicate(h Host, m *wire.Replicate) (wire.Message, error) {
 	return nil, nil
 }
 
-// beginCopy reserves a replica until end, and returns the disk for its copy. A disk that has an old replica replaces it
-// in one step, unless it is only read; else choose is asked.
+// beginCopy reserves a replica until end, and returns the disk to copy it to. That is the disk with an old replica,
+// which is replaced in one step. If there is none, or it is read-only, choose picks the disk.
 func beginCopy(h Host, m *wire.Replicate, choose func() (Disk, error)) (d Disk, err error) {
 	id := m.Loc.Chunk
 	err = begin(h, id, func() (err error) {
@@ -49,7 +49,7 @@ func beginCopy(h Host, m *wire.Replicate, choose func() (Disk, error)) (d Disk, 
 	return d, err
 }
 
-// successor is a disk whose new replicas replace those of another one.
+// successor is a Disk that deletes the replica on a read-only disk, old, after each successful import.
 type successor struct {
 	Disk
 	old Disk
@@ -73,8 +73,8 @@ func (s successor) replace(m *wire.Replicate, err error) error {
 	return s.old.Delete(append(Beside(m.Loc.Chunk), m.Loc.Chunk))
 }
 
-// replicateMany is replicate for each chunk of a batch. The new replicas go to one disk, where they lie together,
-// or to that of their kin.
+// replicateMany is replicate for each chunk of a batch. The new replicas go to one disk, where they lie together, or to
+// the disk of the chunks with which they share bytes.
 func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 	var chosen Disk
 	choose := func() (Disk, error) {

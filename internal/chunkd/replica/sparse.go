@@ -15,7 +15,7 @@ const (
 	SureSparse = 2 * maxFilled
 )
 
-// CheckRuns refuses a request with status.TooBig if its reply cannot hold so many runs of data.
+// CheckRuns returns status.TooBig if a reply cannot hold n runs of data.
 func CheckRuns(n int) error {
 	if n > maxFilled {
 		return status.Errorf(status.TooBig, "%d runs of data, and a reply holds %d", n, maxFilled)

@@ -8,8 +8,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// trimMany drops the bytes of replicas that no file counts. It passes over those that are gone, have another version,
-// or are on a disk that is only read.
+// trimMany drops the bytes of replicas that no file uses. It skips replicas that are gone, have another version, or are
+// on a read-only disk.
 func trimMany(h Host, m *wire.TrimMany) *wire.ReplicateManyReply {
 	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, len(m.Copies))}
 	places, byDisk := map[chunk.ID]int{}, map[Disk][]chunk.ID{}
@@ -45,8 +45,7 @@ func trimBeside(h Host, k wire.Cut) error {
 	return d.Trim(&wire.Trim{Chunk: k.Chunk, Version: k.Version, Off: k.Off})
 }
 
-// Below returns the parts of ranges, which it changes, that lie below an offset. No chunk is cut to nothing, so 0 means
-// that the order does not say.
+// Below cuts ranges, in place, to the bytes below end. An end of 0 means no limit, since no chunk is cut to nothing.
 func Below(ranges []wire.Range, end uint32) []wire.Range {
 	if end == 0 {
 		return ranges

@@ -9,28 +9,28 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// leasesKept is how many ended leases Voided remembers at least, and half of the most.
+// leasesKept is how many ended leases Voided remembers at least. It remembers at most twice as many.
 const leasesKept = 1 << 16
 
-// issued is the place of a bound token in the order in which all were signed.
+// issued is the position of a token with a wire.Binding in the order in which the masters signed them.
 type issued struct{ epoch, serial uint64 }
 
 func (a issued) before(b issued) bool {
 	return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.serial, b.serial)) < 0
 }
 
-// raise makes a floor of which the token with this epoch and serial, and all before it, fall short.
+// raise raises the floor a above the token with this epoch and serial, unless it is above already.
 func (a *issued) raise(epoch, serial uint64) {
 	if floor := (issued{epoch, serial + 1}); a.before(floor) {
 		*a = floor
 	}
 }
 
-// floors are those for the tokens of one chunk.
+// floors are the earliest tokens of one chunk that may still write and read.
 type floors struct{ write, read issued }
 
-// Voided is the sum of the wire.VoidTokens that a chunkserver has had, in whatever order. The zero Voided voids
-// nothing. The caller serializes Add with all other use.
+// Voided accumulates the wire.VoidTokens that a chunkserver has received, in any order. The zero Voided voids nothing.
+// The caller serializes Add with all other use.
 //
 // Its size is bounded: when it forgets leases it voids all tokens that are as old. Their holders ask for new ones.
 type Voided struct {
@@ -38,16 +38,16 @@ type Voided struct {
 	roots map[inode.Ino]issued
 
 	leases, older       map[chunk.ID]floors
-	newest, newestOlder issued // of each map
+	newest, newestOlder issued // the highest floor in leases, and in older
 }
 
-// Add puts an order in force.
+// Add voids the tokens that m names.
 func (v *Voided) Add(m *wire.VoidTokens) {
 	if v.roots == nil {
 		v.roots, v.leases = map[inode.Ino]issued{}, map[chunk.ID]floors{}
 	}
 	if m.All {
-		if v.all.raise(m.Epoch, m.Serial); !v.all.before(v.newest) { // no lease voids more than that
+		if v.all.raise(m.Epoch, m.Serial); !v.all.before(v.newest) { // the floors of leases add nothing to v.all
 			v.leases, v.older = map[chunk.ID]floors{}, nil
 		}
 	}
@@ -83,7 +83,7 @@ func (v *Voided) of(id chunk.ID) floors {
 	return v.older[id]
 }
 
-// CheckWrite refuses a bound token that writes no more.
+// CheckWrite refuses a token with a wire.Binding that has been voided for writing.
 func (v *Voided) CheckWrite(tok *wire.Token, to *wire.Binding) error {
 	if at := (issued{tok.Epoch, to.Serial}); at.before(v.all) || at.before(v.of(tok.Chunk).write) {
 		return errVoid(tok.Chunk)
@@ -91,8 +91,9 @@ func (v *Voided) CheckWrite(tok *wire.Token, to *wire.Binding) error {
 	return nil
 }
 
-// CheckRead refuses a bound token that reads no more on the chunkserver self. The file of an open lease has not left
-// its root, but only the chunkservers of a lease hear of its end.
+// CheckRead refuses a token with a wire.Binding that has been voided for reading on the chunkserver self. The token of
+// an open lease outlives the voiding of its root, since the file has not left the root. That holds only on the lease's
+// chunkservers, since no others learn of the lease's end.
 func (v *Voided) CheckRead(tok *wire.Token, to *wire.Binding, self chunk.Server) error {
 	at, f := issued{tok.Epoch, to.Serial}, v.of(tok.Chunk)
 	if at.before(v.all) || at.before(f.read) {

@@ -21,20 +21,22 @@ import (
 // hangsAfter is how long one step of the supervisor may take.
 const hangsAfter = 20 * time.Second
 
-// connection is one try: from opening the SSD to its first fault. It belongs to the supervisor's goroutine.
+// connection is one attempt to use the SSD, from opening it to its first fault. It belongs to the supervisor's
+// goroutine.
 type connection struct {
 	*SSD
 	ctx  context.Context
 	fail context.CancelCauseFunc
 
-	disk   engine.Disk // nil: it is not open
+	disk   engine.Disk // nil: the SSD is not open
 	served bool        // the logs were connected
 
 	making   sync.WaitGroup // the goroutine that makes the cache
-	hasCache atomic.Bool    // it has done so
+	hasCache atomic.Bool    // the cache is connected
 }
 
-// serve uses the SSD until it has a fault, which it returns. One that has had a fault must pass a probe first.
+// serve uses the SSD until it has a fault, which it returns. If suspect is set, as after an earlier fault, the SSD must
+// pass a probe first.
 func (c *connection) serve(suspect bool) error {
 	if err := c.step("opening it", c.open); err != nil {
 		return err
@@ -52,7 +54,7 @@ func (c *connection) serve(suspect bool) error {
 				c.setHealth(Health{State: checks.SSDOpening})
 			}
 		case c.served:
-			err = errUnused // the next try frees the space
+			err = errUnused // the next attempt frees the SSD's space
 		default:
 			err = c.step("freeing its space", c.rest)
 		}
@@ -63,7 +65,7 @@ func (c *connection) serve(suspect bool) error {
 		case <-c.ctx.Done():
 			return c.ctx.Err()
 		case <-c.news:
-		case <-c.reload: // it is not meant for a later fault
+		case <-c.reload: // consume it, or it would skip the pause after a later fault
 			if c.ctx.Err() != nil {
 				offer(c.reload, struct{}{})
 			}
@@ -96,7 +98,7 @@ func (c *connection) open() (err error) {
 		return at.Refuse(err)
 	case err != nil:
 		return err
-	case c.cfg.Size > r.total && r.own == 0 && !at.Known(): // else it was replaced by a smaller one
+	case c.cfg.Size > r.total && r.own == 0 && !at.Known(): // a known SSD was replaced by a smaller one
 		return Refusal{fmt.Errorf("it has room for %s, not for %s; set a smaller chunkd.ssd-size", bytes(r.free), bytes(c.cfg.Size))}
 	}
 	at.Remember()
@@ -105,7 +107,8 @@ func (c *connection) open() (err error) {
 
 func bytes(n int64) string { return units.Bytes(uint64(n)) }
 
-// rest leaves the space of an SSD that no disk needs to others. The logs stay: their disks may come back.
+// rest removes the cache file of an SSD that no disk needs, to free its space. The logs stay: their disks may come
+// back.
 func (c *connection) rest() error {
 	if c.setHealth(Health{checks.SSDUnused, errUnused}) {
 		c.cfg.Log.Warn(`chunkd.ssd serves hard disks only; if this server has some, set chunkd.disk-kind = "hdd"`)
@@ -121,7 +124,8 @@ func (c *connection) remove(name string) error {
 	return nil
 }
 
-// connect lets so many disks have logs. The cache follows in the background.
+// connect divides the SSD's space for the given number of disks, and connects the logs. The cache is connected in the
+// background.
 func (c *connection) connect(disks int, suspect bool) error {
 	r, err := measure(c.disk)
 	if err != nil {
@@ -154,7 +158,7 @@ func (c *connection) connect(disks int, suspect bool) error {
 	return nil
 }
 
-// connectCache gives the cache the file that it had, if that still suits, or else a new one.
+// connectCache connects the cache to its existing file if the size still suits the layout, or else to a new file.
 func (c *connection) connectCache(l layout, r room) (err error) {
 	cfg := ssdcache.Config{Same: l.suits(r.cache), Daily: cmp.Or(c.cfg.Daily, r.total)}
 	if cfg.Same {
@@ -190,12 +194,12 @@ func (c *connection) createCache(l layout) (engine.File, error) {
 		if healthOf(err).State != checks.SSDFull {
 			return f, err
 		}
-		most = size - size/16 // a log or another program was quicker
+		most = size - size/16 // a log or another program has taken the space meanwhile
 	}
 	return nil, nil
 }
 
-// createUncleared makes a file whose reader does not depend on zeros.
+// createUncleared creates a file, without zeroing it if the disk can skip that.
 func createUncleared(disk engine.Disk, name string, size int64) (engine.File, error) {
 	if whole, ok := disk.(engine.Contiguous); ok {
 		return whole.CreateUncleared(name, size)
@@ -219,7 +223,7 @@ func (c *connection) check() error {
 }
 
 // close waits until nothing uses the SSD any more, however long that takes: a write or a removal that hangs must not
-// strike a file of the next try.
+// hit a file of the next connection.
 func (c *connection) close() {
 	if c.disk == nil {
 		return

@@ -30,7 +30,7 @@ func (r Refusal) Unwrap() error { return r.Err }
 // Health is the state of an SSD, which its logs and its cache share.
 type Health struct {
 	State checks.SSDState
-	Cause error // nil while it serves or is being opened
+	Cause error // nil while the SSD serves or is being opened
 }
 
 // healthOf names the state that a fault leads to.
@@ -69,7 +69,7 @@ func (s *SSD) Health() Health {
 // deletionShown is for how long a deleted file is reported after it was replaced.
 const deletionShown = time.Hour
 
-// Failures lists the health checks that fail, for an SSD of that name.
+// Failures lists the SSD's failing health checks, with name as their Disk.
 func (s *SSD) Failures(name string) (list []checks.Failure) {
 	add := func(kind checks.Kind, state checks.SSDState, cause error) {
 		list = append(list, checks.Failure{Kind: kind, Disk: name, Cause: fmt.Sprintf("%.250s", cause), SSD: state})
@@ -88,15 +88,16 @@ func (s *SSD) Failures(name string) (list []checks.Failure) {
 }
 
 const (
-	checkEvery   = time.Second // of an SSD that serves, and of the place of one that is absent
+	checkEvery   = time.Second // how often an SSD in use is checked, and an absent one is looked for
 	longestPause = 5 * time.Minute
-	recovered    = 10 * time.Minute // after a try that has lasted so long, the pauses begin anew
+	recovered    = 10 * time.Minute // after a connection that has lasted this long, the pauses start short again
 )
 
-// backoff paces the tries. An SSD that passes its probe and then fails again is tried ever more rarely, too.
+// backoff paces the attempts to use the SSD. The pauses also grow if the SSD passes its probe and then fails again.
 type backoff struct{ pause time.Duration }
 
-// after returns when the next try is due, after one that has lasted so long and ended in a state; nil: never.
+// after returns a channel that fires when the next attempt is due; nil: never. state and lasted describe the last
+// attempt.
 func (b *backoff) after(state checks.SSDState, lasted time.Duration) <-chan time.Time {
 	switch {
 	case state == checks.SSDDamaged:

@@ -19,7 +19,7 @@ const (
 
 	cacheName = "read-cache"
 	mostLogs  = 1 << 30 // bytes of all logs
-	spareLogs = 4       // for disks that are added while the server runs, and those that have failed
+	spareLogs = 4       // logs for disks that are added while the server runs, or have failed
 	mib       = 1 << 20 // a file on a whole device takes a multiple of it
 )
 
@@ -28,7 +28,7 @@ var errHoldsStore = errors.New("it holds a store of chunks")
 // room is the space of an SSD, in bytes.
 type room struct {
 	total, free int64
-	ranges      []int64 // the free ones
+	ranges      []int64 // the sizes of the free ranges
 	own         int64   // what the cache and the logs take, which may be less or more than their sizes
 	cache       int64   // the size of the cache's file; 0: there is none
 }
@@ -75,7 +75,7 @@ func sizes(disk engine.Disk, name string) (size, taken int64, err error) {
 	return size, taken, errors.Join(err, f.Close())
 }
 
-// freeRanges returns the bytes of the ranges in which a file can lie. A file system has one.
+// freeRanges returns the sizes of the free ranges in which a file can lie. A file system counts as one range.
 func freeRanges(disk engine.Disk) ([]int64, error) {
 	if whole, ok := disk.(engine.Contiguous); ok {
 		return whole.FreeRanges(), nil
@@ -87,18 +87,18 @@ func freeRanges(disk engine.Disk) ([]int64, error) {
 // layout is how an SSD is divided, in bytes.
 type layout struct {
 	disks int64
-	log   int64 // for each
+	log   int64 // for each disk
 	cache int64
-	most  int64 // that the cache's file may have, if it exists already
+	most  int64 // the largest existing cache file that may be kept
 }
 
-// plan divides an SSD among the logs of so many disks and the cache.
+// plan divides an SSD between the cache and the logs of the given number of disks.
 func plan(cfg *Config, r room, disks int) (layout, error) {
 	all, size := r.own+r.free, cfg.Size
 	switch {
 	case all < MinSize:
 		return layout{}, fmt.Errorf("%w; it has room for %s, and %s are the least", errFull, bytes(all), bytes(MinSize))
-	case size > all: // other files have filled it, or it was replaced
+	case size > all: // other files have filled the SSD, or it was replaced
 		cfg.Log.Warn("SSD has less room than chunkd.ssd-size", "room", bytes(all))
 		size = max(all/5*4, r.own, MinSize)
 	case size == 0:
@@ -124,13 +124,13 @@ func plan(cfg *Config, r room, disks int) (layout, error) {
 
 func wholeRegions(n int64) int64 { return n / ssdcache.RegionSize * ssdcache.RegionSize }
 
-// overhead is more than a file system needs to keep track of a file of a size.
+// overhead is an upper bound of the metadata that a file system needs for a file of size bytes.
 func overhead(size int64) int64 { return mib + size>>16 }
 
 // slack is by how much the cache may differ from the plan. Free space and memory vary a little from start to start.
 func (l layout) slack() int64 { return max(l.cache/64, ssdcache.RegionSize) }
 
-// suits reports whether the cache can keep a file of a size.
+// suits reports whether an existing cache file of size bytes can be kept.
 func (l layout) suits(size int64) bool {
 	return size >= max(l.cache-l.slack(), ssdcache.MinSize) && size <= l.most && size == wholeRegions(size)
 }

@@ -15,16 +15,16 @@ import (
 
 const (
 	probeName   = "ssd-probe"
-	probeWrites = 9 // of which most must be quick
+	probeWrites = 9 // the SSD passes if most of these writes are fast
 )
 
-// probe finds out whether the SSD takes synced writes, quickly, and returns their bytes.
+// probe checks that the SSD completes synced writes quickly, and reads their bytes back correctly.
 func (c *connection) probe() error {
 	if err := c.remove(probeName); err != nil {
 		return err
 	}
 	f, err := createUncleared(c.disk, probeName, probeWrites*engine.Align)
-	if healthOf(err).State == checks.SSDFull { // of logs, perhaps, that their disks are going to replace
+	if healthOf(err).State == checks.SSDFull { // perhaps with old logs, which their disks will replace
 		return nil
 	} else if err != nil {
 		return err

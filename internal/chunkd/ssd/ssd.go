@@ -2,8 +2,9 @@
 // and its ssdcache.Cache to all stores. A goroutine opens the SSD, divides its space (layout.go), connects both to it, and
 // watches it (connection.go). After a fault it disconnects both, and tries again (health.go, probe.go).
 //
-// Each try has one context. The logs, the cache and the goroutine all end it with the fault that they meet, and all stop
-// when it has ended. Its cause is the SSD's health. No start needs the SSD through this package, and no caller waits for it.
+// Each attempt to use the SSD has one context. The logs, the cache and the goroutine cancel it with any fault that they
+// meet, and all stop when it is canceled. Its cause is the SSD's health. Starting a chunkserver never depends on the
+// SSD through this package, and no caller waits for the SSD.
 //
 // SSD.mu guards what callers ask for and report. It is a leaf, and is not held for I/O.
 package ssd
@@ -32,7 +33,7 @@ type Location interface {
 	Check() error
 	// Refuse makes the error for an SSD that turns out to belong to something else.
 	Refuse(why error) error
-	// Known reports whether an SSD has served here before, and Remember notes that one does.
+	// Known reports whether an SSD has served at this location before. Remember records that one does.
 	Known() bool
 	Remember()
 }
@@ -55,17 +56,17 @@ type SSD struct {
 	cfg     Config
 	stop    context.CancelCauseFunc
 	stopped chan struct{}
-	reload  chan struct{} // ends the pause between two tries
-	news    chan struct{} // of the server's disks
-	verdict chan error    // of the first try on the settings: nil or a Refusal
+	reload  chan struct{} // ends the pause between two attempts
+	news    chan struct{} // signals that the medium of a disk has been set
+	verdict chan error    // the first attempt's verdict on the settings: nil or a Refusal
 
 	mu        sync.Mutex
 	dirs      []string
-	media     map[string]engine.Medium // of those dirs of which it is known
-	try       context.Context          // the present one, or the last
-	health    Health                   // until that has ended
-	deletion  error                    // the last file in use that was deleted...
-	deletedAt time.Time                // ...and when
+	media     map[string]engine.Medium // by dir, as far as known
+	try       context.Context          // of the current attempt to use the SSD, or the last
+	health    Health                   // valid until try is canceled
+	deletion  error                    // names the last file that was deleted while in use
+	deletedAt time.Time                // when deletion was noticed
 }
 
 // Start begins to look for the SSD.
@@ -80,7 +81,8 @@ func Start(cfg Config) *SSD {
 	return s
 }
 
-// Refused returns the Refusal that the first try meets within a time. One that comes later only makes the SSD fail.
+// Refused waits up to wait for the first attempt to open the SSD, and returns its Refusal, if any. A later Refusal only
+// makes the SSD fail.
 func (s *SSD) Refused(wait time.Duration) error {
 	select {
 	case err := <-s.verdict:
@@ -115,7 +117,7 @@ func offer[T any](c chan<- T, v T) {
 	}
 }
 
-// Close ends the use of the SSD, whose stores are closed. It waits no longer than so long for one that hangs.
+// Close ends the use of the SSD; the stores must be closed already. It waits at most wait for an SSD that hangs.
 func (s *SSD) Close(wait time.Duration) error {
 	s.stop(engine.ErrClosed)
 	select {
@@ -126,7 +128,7 @@ func (s *SSD) Close(wait time.Duration) error {
 	}
 }
 
-// run makes one try after the other, until ctx ends.
+// run connects to the SSD, and again after each fault, until ctx ends.
 func (s *SSD) run(ctx context.Context) {
 	defer close(s.stopped)
 	var pauses backoff
@@ -151,7 +153,7 @@ func (s *SSD) run(ctx context.Context) {
 	}
 }
 
-// newConnection begins a try. The health stays what it is until that has a result.
+// newConnection begins an attempt to use the SSD. The health stays unchanged until the attempt has a result.
 func (s *SSD) newConnection(ctx context.Context) *connection {
 	c := &connection{SSD: s}
 	c.ctx, c.fail = context.WithCancelCause(ctx)
@@ -161,7 +163,7 @@ func (s *SSD) newConnection(ctx context.Context) *connection {
 	return c
 }
 
-// ended notes how a try has ended.
+// ended records the fault that has ended a connection, and returns the resulting health.
 func (s *SSD) ended(c *connection) Health {
 	h := healthOf(context.Cause(c.ctx))
 	if errors.As(h.Cause, new(Refusal)) {
@@ -177,7 +179,7 @@ func (s *SSD) ended(c *connection) Health {
 	return h
 }
 
-// setHealth notes the state of an SSD that has no fault, and reports whether that is a new one.
+// setHealth records the state of an SSD that has no fault, and reports whether the state has changed.
 func (s *SSD) setHealth(h Health) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,7 +191,7 @@ func (s *SSD) setHealth(h Health) bool {
 // demand is what the server's disks need.
 type demand struct {
 	dirs  []string
-	known bool // the medium of at least one is
+	known bool // the medium of at least one disk is known
 	hard  bool // at least one is a hard disk
 }
 

@@ -30,22 +30,22 @@ const (
 	BytesPerMemory = BlockSize / indexPerSlot
 	// RegionSize is the bytes of one write.
 	RegionSize = regionSlots * BlockSize
-	// MinSize is that of the smallest file.
+	// MinSize is the size of the smallest cache file.
 	MinSize = 2 * RegionSize
 
 	regionSlots = 64
-	mostWaiting = 16 // regions in memory; while there are so many, no block is admitted
+	mostWaiting = 16 // the most regions in memory; at this limit no block is admitted
 )
 
 // Config describes the file of a cache.
 type Config struct {
 	File  engine.File // its size is a multiple of RegionSize, and at least MinSize
-	Same  bool        // it is the file of the last Connect, so the blocks that were there may still be
+	Same  bool        // File is that of the last Connect, so its blocks may still be valid
 	Daily int64       // bytes that may be written in a day
 }
 
-// Cache is the cache. The zero value finds nothing until Connect. Its methods, and those of its views, may be called from
-// several goroutines.
+// Cache is a read cache in a file on an SSD. The zero value finds nothing until Connect. Its methods, and those of its
+// views, may be called from several goroutines.
 type Cache struct {
 	views atomic.Uint32
 
@@ -109,7 +109,7 @@ func (c *Cache) Disconnect() {
 type Stats struct {
 	Size, Used uint64 // 0 without a file
 	Written    uint64 // to the SSD
-	Queued     uint64 // of full regions that wait for that
+	Queued     uint64 // of full regions that wait to be written
 	Damaged    uint64 // blocks that have failed their checksum
 }
 
@@ -170,7 +170,7 @@ func (v *View) key(o Object, off uint32) (h key) {
 	return h
 }
 
-// checksum covers all of the key, of which the index has only a part.
+// checksum returns the checksum of a block and its whole key, of which the index stores only a part.
 func checksum(k key, block []byte) uint32 { return chunk.SumUpdate(uint32(k)^uint32(k>>32), block) }
 
 // Has reports whether Read is likely to get the bytes from..to. It does not wait for the SSD.
@@ -266,16 +266,16 @@ func (c *Cache) mismatch(conn *connection, b located) {
 	}
 }
 
-// Offer shows the cache bytes that were read from a hard disk for a client. It takes the blocks that begin in them and
-// were offered before.
+// Offer passes the cache bytes that were read from a hard disk for a client. The cache stores those blocks that begin
+// in data and were offered before.
 func (v *View) Offer(o Object, off uint32, data []byte) {
 	for skip := -off % BlockSize; v != nil && int(skip) < len(data); skip += BlockSize {
 		v.c.put(v.key(o, off+skip), data[skip:min(int(skip)+BlockSize, len(data))], offered)
 	}
 }
 
-// Keep tells the cache that a client has read the bytes from..to again, from memory. It calls get for those of their
-// blocks that it wants.
+// Keep records that a client has read the bytes from..to again, from memory. It calls get for each of their blocks that
+// the cache wants to store.
 func (v *View) Keep(o Object, from, to uint32, get func(off uint32, block []byte) bool) {
 	if v == nil {
 		return
@@ -313,7 +313,7 @@ func (c *Cache) wants(k key, length int, why cause) bool {
 	return ok
 }
 
-// admits is wants, and says whether the block is there already. mu is held.
+// admits reports whether put would write a block now (ok), and whether the cache already has it (again). mu is held.
 func (c *Cache) admits(k key, length int, why cause) (again, ok bool) {
 	i, again := c.index.find(k, uint32(length))
 	switch {
@@ -346,6 +346,6 @@ func (c *Cache) put(k key, block []byte, why cause) {
 	target := r.buf[i%regionSlots*BlockSize:][:BlockSize]
 	clear(target[copy(target, block):])
 	if i%regionSlots == regionSlots-1 {
-		c.conn.full <- r // it has room for all that wait
+		c.conn.full <- r // never blocks: the channel has room for all waiting regions
 	}
 }

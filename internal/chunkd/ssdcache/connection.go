@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	patience    = 500 * time.Millisecond // of a reader, which then turns to the hard disk
+	patience    = 500 * time.Millisecond // how long a reader waits before it turns to the hard disk
 	hangsAfter  = 20 * time.Second       // an operation that takes longer ends the use of the SSD
-	mostStrikes = 8                      // late reads that do so, too, or wrong ones...
-	forgetAfter = time.Minute            // ...unless so much time lies between two of them
+	mostStrikes = 8                      // this many late reads, or wrong reads, end the use of the SSD
+	forgetAfter = time.Minute            // a gap this long between two bad reads resets their count
 
 	// mostReads bounds the reads in flight, each of which has a thread. At 150 microseconds for a block they make
 	// 5 GB/s, and they leave a quarter of a SATA disk's queue to the logs.
 	mostReads = 24
 )
 
-// Why the cache gives an SSD up, beside its errors.
+// Reasons for which the cache stops using an SSD, other than I/O errors.
 var (
 	ErrSlow    = errors.New("its reads are slow")
 	ErrDamaged = errors.New("it returns wrong bytes")
@@ -38,21 +38,22 @@ type connection struct {
 	reads  chan struct{} // has an element for each read in flight
 	writer sync.WaitGroup
 
-	// inherited is index.added at the start. Those blocks were never synced, so a sound SSD may have lost them in a reset.
+	// inherited is index.added at Connect. The blocks before it were never synced, so a healthy SSD may have lost them
+	// in a reset.
 	inherited uint64
 
 	// Cache.mu guards the rest.
-	late        int // reads that their readers have given up; no other is begun meanwhile
+	late        int // reads in flight whose readers have given up; no new read begins meanwhile
 	slow, wrong strikes
 }
 
-// strikes counts a fault that a sound SSD may have once.
+// strikes counts occurrences of a fault that a healthy SSD may have now and then.
 type strikes struct {
 	count int
 	last  time.Time
 }
 
-// add counts one, and reports whether they are too many.
+// add counts one fault, and reports whether there are now mostStrikes.
 func (s *strikes) add() bool {
 	now := time.Now()
 	if now.Sub(s.last) > forgetAfter {
@@ -62,7 +63,7 @@ func (s *strikes) add() bool {
 	return s.count >= mostStrikes
 }
 
-// await waits for an operation as long as the SSD is in use, and reports whether it still is.
+// await waits for an operation to end, and fails the SSD if it hangs. It reports whether the SSD is still in use.
 func (conn *connection) await(ended <-chan struct{}, what engine.Kind) bool {
 	select {
 	case <-ended:
@@ -79,8 +80,8 @@ type span struct {
 	off int64
 }
 
-// start begins to read spans, and closes the channel when all have ended. An error has ended the use of the SSD by then.
-// It does not submit them to the engine, where a log's record could queue behind them.
+// start begins to read spans, and closes the channel when all reads have ended. Any error has failed the SSD by then.
+// The reads bypass the engine, where a record of a write-ahead log could queue behind them.
 func (conn *connection) start(spans []span) <-chan struct{} {
 	ended := make(chan struct{})
 	var left atomic.Int32
@@ -134,7 +135,8 @@ func (c *Cache) read(conn *connection, spans []span) bool {
 	return false
 }
 
-// write writes one region at a time, which takes one place of the engine's queue from the logs.
+// write writes full regions to the SSD. It writes one at a time, to take only one place in the engine's queue from the
+// logs.
 func (c *Cache) write(conn *connection) {
 	for {
 		var r *region

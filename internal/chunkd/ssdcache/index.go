@@ -18,7 +18,7 @@ const (
 type entry struct {
 	name uint64 // the high bits of the key, and the length of the block; 0: the slot is empty
 	sum  uint32
-	next slot // in its bucket
+	next slot // the next entry in the same bucket
 }
 
 func (e entry) length() uint32 { return uint32(e.name & (1<<lengthBits - 1)) }
@@ -39,7 +39,7 @@ func newIndex(slots int) index {
 	return x
 }
 
-// link returns what points to the entry of a key, or else to noSlot.
+// link returns the pointer to the slot of k in its bucket's chain. If k is absent, the pointer's target is noSlot.
 func (x *index) link(k key) *slot {
 	hash := uint64(k) >> lengthBits
 	p := &x.buckets[hash%uint64(len(x.buckets))]
@@ -49,9 +49,9 @@ func (x *index) link(k key) *slot {
 	return p
 }
 
-// find returns the slot of a block, if that has at least so many bytes.
+// find returns the slot of a block, if the cached block has at least length bytes.
 func (x *index) find(k key, length uint32) (slot, bool) {
-	if x.used == 0 { // it may have no buckets
+	if x.used == 0 { // a zero index has no buckets
 		return noSlot, false
 	}
 	i := *x.link(k)
@@ -75,7 +75,7 @@ func (x *index) clear(first slot) {
 	}
 }
 
-// add gives a block the next slot of the ring. The first slot of a region evicts all of it.
+// add gives a block the next slot of the ring. Taking the first slot of a region evicts the whole region.
 func (x *index) add(k key, length int, sum uint32) slot {
 	i := slot(x.added % uint64(len(x.entries)))
 	if i%regionSlots == 0 {

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// A block is admitted at its second read, so a scan writes nothing. The ghost table remembers the first one, for about
-// as many blocks as the ring has. Eviction is FIFO with reinsertion: a block that is read while it is old is appended
-// again. That needs no read of the SSD beside the client's.
+// A block is admitted at its second read, so a scan writes nothing. The ghost table remembers first reads, for about as
+// many blocks as the ring has. Eviction is FIFO with reinsertion: a block that is read shortly before its eviction is
+// appended again. Reinsertion needs no read of the SSD beyond the client's.
 
 // cause is why a block may be written.
 type cause uint8
 
 const (
-	offered cause = iota // it was read from a hard disk
-	reused               // it was read from one of the caches
+	offered cause = iota // the block was read from a hard disk
+	reused               // the block was read from one of the caches
 )
 
 // ghostBucket has the hashes of blocks that were offered, the newest first.
@@ -39,7 +39,7 @@ func newPolicy(slots int, daily int64, now time.Time) policy {
 	}
 }
 
-// seen notes that a block was offered, and reports whether it was before.
+// seen records that a block was offered, and reports whether it was offered before.
 func (p *policy) seen(k key) bool {
 	bucket, hash := &p.ghosts[uint32(k>>32)%uint32(len(p.ghosts))], max(uint16(k), 1)
 	if slices.Contains(bucket[:], hash) {

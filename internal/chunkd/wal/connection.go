@@ -21,9 +21,9 @@ type connection struct {
 	disk     engine.Disk
 	size     int64         // of each log
 	replaced chan struct{} // closed by the next Connect
-	logs     atomic.Int64  // that were made and not forgotten
+	logs     atomic.Int64  // logs that were created, and whose Forget has not been called
 
-	// turn is a lock for which a caller can cease to wait. It also keeps the zeros of many new logs from filling the SSD's
+	// turn is a mutex whose wait can be canceled. It also keeps the zeroing of many new logs from filling the SSD's
 	// queue at once.
 	turn  chan struct{}
 	files map[string]*Log // the newest log of each name, until it is closed; guarded by turn
@@ -36,7 +36,7 @@ func (c *connection) err() error {
 	return context.Cause(c.ctx)
 }
 
-// acquire takes the turn, unless the connection fails or stop is closed first.
+// acquire locks c.turn, unless the connection fails or stop is closed first.
 func (c *connection) acquire(stop <-chan struct{}) error {
 	select {
 	case c.turn <- struct{}{}:
@@ -103,7 +103,7 @@ func (d *Device) Create(disk, first uint64, stop <-chan struct{}) (*Log, error) 
 	return nil, c.interrupted(stop)
 }
 
-// create makes the file of a log, or fails the connection. The caller has the turn.
+// create makes the file of a log, or fails the connection. The caller holds c.turn.
 func (c *connection) create(name string, first uint64) (l *Log, err error) {
 	defer func() {
 		if err != nil {
@@ -126,8 +126,8 @@ func (c *connection) create(name string, first uint64) (l *Log, err error) {
 	return l, nil
 }
 
-// newFile makes a file in which a write changes no metadata. On a file system that takes zeros. A reader needs none,
-// since nothing that was there before has the identity of the log.
+// newFile makes a file in which a write changes no metadata. On a file system this requires writing zeros. Readers need
+// no zeros, since no earlier contents have the log's identity.
 func (c *connection) newFile(name string) (engine.File, error) {
 	if whole, ok := c.disk.(engine.Contiguous); ok {
 		return whole.CreateUncleared(name, c.size)
@@ -143,7 +143,7 @@ func (c *connection) newFile(name string) (engine.File, error) {
 }
 
 // drop forgets the file of a closed log and, without keep, removes it. If a later log has taken its name, it does
-// neither. The caller has the turn.
+// neither. The caller holds c.turn.
 func (c *connection) drop(l *Log, keep bool) error {
 	name := l.file.Name()
 	if c.files[name] != l {
@@ -155,8 +155,8 @@ func (c *connection) drop(l *Log, keep bool) error {
 	return c.disk.Remove(name)
 }
 
-// Check fails the device if the file of an open log has lost its name, so that a start would not find it. It does nothing
-// while a log is being made.
+// Check fails the device if the file of an open log was deleted or renamed, so that a restart would not find it. It
+// does nothing while a log is being made.
 func (d *Device) Check() {
 	c := d.current.Load()
 	select {

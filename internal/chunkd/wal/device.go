@@ -28,7 +28,7 @@ const (
 	closePatience = 5 * time.Second
 )
 
-// Why a device is out of use, beside the errors of its disk.
+// Reasons for which a device is out of use, other than I/O errors.
 var (
 	ErrSlow    = errors.New("it is slower than a hard disk")
 	ErrDeleted = errors.New("a file in use was deleted")
@@ -36,7 +36,7 @@ var (
 	errNotConnected = errors.New("the SSD is not in use")
 )
 
-// Device is the place for an SSD with logs. It outlasts the failures of that SSD, and its replacement.
+// Device holds the write-ahead logs on whichever SSD is connected. It outlasts the failure and replacement of that SSD.
 type Device struct {
 	// Do carries out one operation and waits for it. It is set for a simulated disk that is stepped by hand. If it is nil, a
 	// call that waits for the SSD gives up after a while.
@@ -89,13 +89,13 @@ func (d *Device) Reconnected() <-chan struct{} { return d.current.Load().replace
 // Fail takes the disk out of use. The owners of its logs see that by Log.Err, and close them.
 func (d *Device) Fail(why error) { d.current.Load().fail(why) }
 
-// Err says why the device has no disk in use.
+// Err returns nil while the device has a disk in use, and else the reason.
 func (d *Device) Err() error { return d.current.Load().err() }
 
 // Stats are the figures of all logs of a device.
 type Stats struct {
-	Logs    int   // that are open on the present disk
-	Size    int64 // their bytes
+	Logs    int   // open logs on the current disk
+	Size    int64 // the total bytes of the open logs
 	Backlog int64 // bytes of the records that the hard disks do not have yet
 	Written int64 // bytes since New
 }
@@ -110,7 +110,7 @@ func (d *Device) Stats() Stats {
 // FilePrefix begins the name of each log.
 const FilePrefix = "wal-"
 
-// fileName is that of the log of a hard disk.
+// fileName returns the file name of a hard disk's log.
 func fileName(disk uint64) string { return fmt.Sprintf("%s%016x", FilePrefix, disk) }
 
 func (d *Device) do(f engine.File, kind engine.Kind, buf []byte, off int64) error {

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// ErrDiscarded ends the search for a log of which the master or the operator has said that its disk can do without.
+// ErrDiscarded ends the search for a log, once the master or the operator has decided that its disk goes on without it.
 var ErrDiscarded = errors.New("the write-ahead log is discarded")
 
 const (
-	lookEvery   = 500 * time.Millisecond // at the places where the SSD should be
-	besideEvery = 20                     // looks there for one at the other places
-	restFactor  = 10                     // after a read that has failed, its place rests so many times as long as that took
+	lookEvery   = 500 * time.Millisecond // how often Finder.Places are read
+	besideEvery = 20                     // the places of Finder.Beside are read on one of this many looks
+	restFactor  = 10                     // a place is skipped for this multiple of a failed read's duration
 )
 
 // Finder looks for a log by its identity, for as long as that takes. It only reads, and uses neither a Device nor its locks
@@ -29,8 +29,8 @@ type Finder struct {
 	Patience time.Duration
 }
 
-// Find returns the place of a log whose payloads use has accepted, or the cause of ctx. It calls missing after each look that
-// has failed.
+// Find searches until use accepts the payloads of the log at some place, and returns that place. If ctx ends first, it
+// returns the cause. It calls missing after each unsuccessful look.
 func (f Finder) Find(ctx context.Context, w Wanted, use func(payloads [][]byte) error, missing func(why error)) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -55,7 +55,8 @@ func (f Finder) Find(ctx context.Context, w Wanted, use func(payloads [][]byte) 
 	}
 }
 
-// search is one call of Find, whose goroutine owns it. What may hang runs in others, which send their results as events.
+// search is the state of one call of Find, whose goroutine owns it. Work that may hang runs in other goroutines, which
+// send their results as events.
 type search struct {
 	Finder
 	ctx    context.Context
@@ -65,18 +66,18 @@ type search struct {
 	events  chan func()
 	places  map[string]*place
 	listing int  // calls of Beside that have not returned
-	look    *int // counts what the present look waits for
+	look    *int // counts the unfinished work of the current look
 	found   string
 }
 
-// place is what a search knows of one.
+// place is a search's state for one path.
 type place struct {
 	reading bool
 	err     error     // of the last read
-	rests   time.Time // until then
+	rests   time.Time // the place is not read again before this time
 }
 
-// start runs work, and then what that returns as an event.
+// start runs work in a goroutine. The function that work returns then runs as an event in the search's goroutine.
 func (s *search) start(work func() (then func())) {
 	if s.look == nil {
 		s.look = new(int)
@@ -92,7 +93,7 @@ func (s *search) start(work func() (then func())) {
 	}()
 }
 
-// read begins to read the log at a place, unless that is busy or rests.
+// read begins to read the log at path, unless a read is in progress there or has failed recently.
 func (s *search) read(path string) {
 	p := s.places[path]
 	if p == nil {
@@ -120,7 +121,7 @@ func (s *search) read(path string) {
 	})
 }
 
-// lookBeside begins to read the log at the other places.
+// lookBeside begins to read the log at the places that Finder.Beside lists.
 func (s *search) lookBeside() {
 	if s.Beside == nil || s.listing > 0 {
 		return
@@ -139,7 +140,7 @@ func (s *search) lookBeside() {
 	}
 }
 
-// await ends the present look, when all that it has started has ended or after some time.
+// await ends the current look, once all its work has finished or patience has passed.
 func (s *search) await(patience time.Duration) {
 	if pending := s.look; pending != nil {
 		s.handle(time.After(patience), func() bool { return *pending == 0 })
@@ -147,7 +148,7 @@ func (s *search) await(patience time.Duration) {
 	s.look = nil
 }
 
-// handle runs events until the search is over, the time has come or done says so.
+// handle runs events until the search is over, until fires or done reports true.
 func (s *search) handle(until <-chan time.Time, done func() bool) {
 	for s.found == "" && !done() {
 		select {

@@ -15,7 +15,7 @@ const (
 
 var le = binary.LittleEndian
 
-// header begins a record. FORMAT.md is the text to this file.
+// header begins a record. FORMAT.md describes its bytes.
 type header struct {
 	id     uint64 // of the log
 	number uint64

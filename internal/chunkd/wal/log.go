@@ -10,8 +10,8 @@ import (
 	"github.com/varvefs/varve/engine"
 )
 
-// An SSD is slow when so many records of a log in a row have each taken SlowWrite or longer, and slowFor together. One
-// pause does not make it so, however long.
+// An SSD counts as slow when slowRecords records of a log in a row have each taken SlowWrite or longer, and slowFor
+// together. A single stall does not count, however long.
 const (
 	SlowWrite   = 100 * time.Millisecond // several flushes of a hard disk
 	slowRecords = 8
@@ -26,14 +26,14 @@ type Log struct {
 	id   uint64
 
 	next    uint64 // number of the next record
-	durable uint64 // number of the last one that was written
-	tag     uint64 // of the last one that was begun
+	durable uint64 // number of the last record that is on the SSD
+	tag     uint64 // of the last record that was begun
 	live    []span // the records that must not be overwritten, oldest first; the last one always is among them
-	needed  int    // so many at the end of live are not released
+	needed  int    // how many records at the end of live are not released
 
 	began    time.Time     // of the last record
-	slow     int           // records in a row
-	slowTime time.Duration // that they have taken
+	slow     int           // slow records in a row
+	slowTime time.Duration // the total time of the slow records in a row
 }
 
 // span is where a record lies.
@@ -58,16 +58,17 @@ func (l *Log) format() error {
 	return l.End(op)
 }
 
-// ID tells this log from all others, also from earlier ones of the same disk.
+// ID distinguishes this log from all others, including earlier ones of the same disk.
 func (l *Log) ID() uint64 { return l.id }
 
-// Err says why the log takes no more records. That stays so when its device is connected again.
+// Err returns nil, or the reason why the log takes no more records. The error stays even if the device is connected
+// again.
 func (l *Log) Err() error { return l.conn.err() }
 
 // Failed returns a channel that is closed when the log has an Err.
 func (l *Log) Failed() <-chan struct{} { return l.conn.ctx.Done() }
 
-// Fail takes the disk of the log out of use.
+// Fail takes the SSD that holds the log out of use.
 func (l *Log) Fail(why error) { l.conn.fail(why) }
 
 // File is where the operations from Begin are submitted.
@@ -118,7 +119,7 @@ func (l *Log) End(op *engine.Op) error {
 		return op.Err
 	}
 	l.durable = l.next - 1
-	if l.conn.device.Do == nil { // else the time is that of a test
+	if l.conn.device.Do == nil { // with Do set, the time is a test's and means nothing
 		l.timed(time.Since(l.began))
 	}
 	return nil
@@ -149,8 +150,8 @@ func (l *Log) Forget() {
 	l.conn.logs.Add(-1)
 }
 
-// Close closes the file after Forget, and removes it unless the hard disk still depends on it. It may run beside End.
-// It leaves an SSD alone that has failed, and does not wait long for one that hangs.
+// Close closes the file after Forget, and removes it unless keep says that the hard disk still depends on it. It may
+// run concurrently with End. It does not touch an SSD that has failed, and does not wait long for one that hangs.
 func (l *Log) Close(keep bool) error {
 	c := l.conn
 	if c.err() != nil {

@@ -18,8 +18,8 @@ import (
 // mostBeside bounds the entries of a directory at which Beside looks.
 const mostBeside = 1024
 
-// Beside lists the paths that differ from one in its last name or in the one before. A device that has another name after
-// a boot is among them, and so is a file system that was mounted in the place of another.
+// Beside lists the paths that differ from path in the last element or in the one before. They include a device that has
+// another name after a boot, and a file system that was mounted in the place of another.
 func Beside(path string) (others []string) {
 	dir, base := filepath.Dir(path), filepath.Base(path)
 	for _, name := range namesIn(dir) {
@@ -41,7 +41,7 @@ func namesIn(dir string) []string {
 	return names
 }
 
-// absent is an fs.ErrNotExist in the operator's words.
+// absent is an fs.ErrNotExist with a message for the operator.
 type absent string
 
 func (a absent) Error() string      { return string(a) }
@@ -85,8 +85,8 @@ type section struct {
 	off, size int64
 }
 
-// openToRead opens a regular file or a block device, past the page cache where that is possible. To open anything else could
-// have effects.
+// openToRead opens a regular file or a block device, bypassing the page cache if possible. It refuses other kinds of
+// files, since opening them could have side effects.
 func openToRead(path string) (section, error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -14,12 +14,12 @@ import (
 // Wanted says what a hard disk knows of the log that it depends on.
 type Wanted struct {
 	Disk, ID uint64
-	Durable  uint64 // the record of this number was on the SSD
-	From     uint64 // the hard disk has all that records with a lower tag say
+	Durable  uint64 // the record with this number is known to have reached the SSD
+	From     uint64 // the hard disk has the contents of all records with a lower tag
 }
 
-// Read returns the payloads of the records with the tag w.From or a higher one, oldest first. It fails unless it is sure
-// of all of them, but for a last one that was being written.
+// Read returns the payloads of the records with tag w.From or higher, oldest first. It fails if one is missing or
+// damaged, except for a last record that was still being written.
 func (d *Device) Read(w Wanted) ([][]byte, error) {
 	f, err := d.current.Load().disk.Open(w.File())
 	if err != nil {
@@ -52,7 +52,7 @@ func (w Wanted) choose(records []record) (payloads [][]byte, err error) {
 		r := &records[i]
 		payload, err := r.read()
 		switch {
-		case errors.Is(err, errChecksum) && i == len(records)-1: // it was not acknowledged
+		case errors.Is(err, errChecksum) && i == len(records)-1: // torn, so never acknowledged
 			continue
 		case err != nil:
 			return nil, err
@@ -117,7 +117,7 @@ func (r *record) read() ([]byte, error) {
 	return slices.Clone(payload), nil
 }
 
-// Record is what Dump says of one.
+// Record is a record of a log, as Dump reports it.
 type Record struct {
 	Log     uint64
 	Number  uint64
@@ -127,8 +127,8 @@ type Record struct {
 	Err     error // why there is no payload
 }
 
-// Dump calls fn for the records in the file of a log, oldest first, until it fails. Among them are those that the hard
-// disk has long had, and those whose ends have been overwritten since.
+// Dump calls fn for the records in the file of a log, oldest first, until fn fails. They include records that the hard
+// disk has long had, and records whose ends have been overwritten since.
 func Dump(f io.ReaderAt, size int64, fn func(Record) error) error {
 	records, err := scan(plainFile{f}, size)
 	if i := slices.IndexFunc(records, func(r record) bool { return r.off == 0 }); i >= 0 {

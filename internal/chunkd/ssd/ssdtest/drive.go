@@ -45,7 +45,7 @@ func NewDrive(size int64, whole bool) *Drive {
 // With returns a drive of the same kind with another medium, such as a crash has left.
 func (d *Drive) With(medium *sim.Disk) *Drive { return &Drive{Medium: medium, whole: d.whole} }
 
-// SetDelay lets each read and write take so long from now on.
+// SetDelay makes each later read and write take delay.
 func (d *Drive) SetDelay(delay time.Duration) { d.delay.Store(int64(delay)) }
 
 // Zeroed is how many bytes were overwritten with zeros.
@@ -74,7 +74,7 @@ func (d *Drive) Files() (files []raw.Entry, err error) {
 	for _, name := range names {
 		f, err := d.Medium.Open(name)
 		if err != nil {
-			continue // it was removed meanwhile
+			continue // the file was removed meanwhile
 		}
 		defer func() { _ = f.Close() }() // nothing was written
 		if d.whole {
@@ -151,7 +151,7 @@ func (d *directory) Close() error {
 	open := d.open
 	d.mu.Unlock()
 	for _, f := range open {
-		_ = f.Close() // it may be closed already
+		_ = f.Close() // the file may be closed already
 	}
 	return nil
 }
@@ -177,7 +177,8 @@ func (f *file) Submit(ops ...*engine.Op) {
 	}
 }
 
-// Zero writes no more than a log has: the test would wait for the rest, and nothing depends on it.
+// Zero takes the simulated time for n bytes, but writes at most the size of a log: more would slow the test down, and
+// nothing depends on it.
 func (f *file) Zero(off, n int64) error {
 	f.drive.zeroed.Add(n)
 	time.Sleep(time.Duration(float64(n) / zeroRate * float64(time.Second)))

@@ -37,11 +37,11 @@ func (p *Path) Check() error {
 	return nil
 }
 
-// Refuse makes a refusal.
+// Refuse wraps why in an ssd.Refusal.
 func (*Path) Refuse(why error) error { return ssd.Refusal{Err: why} }
 
 // Known reports whether a drive has served here.
 func (p *Path) Known() bool { return p.Served.Load() }
 
-// Remember notes that one does.
+// Remember records that a drive has served here.
 func (p *Path) Remember() { p.Served.Store(true) }
