@@ -12,18 +12,18 @@ type State uint8
 
 // The states.
 const (
-	Write   State = iota // it is being written for the first time
-	Keep                 // afterwards
-	Archive              // its file is archived
-	Trash                // its file is in the trash
+	Write   State = iota // the chunk is being written for the first time
+	Keep                 // after the first write
+	Archive              // the chunk's file is archived
+	Trash                // the chunk's file is in the trash
 
 	States = iota
 )
 
 func (s State) String() string { return [States]string{"write", "keep", "archive", "trash"}[s] }
 
-// Class is a storage policy: so many full copies, and perhaps a rule for where they lie. The zero Class has no copies
-// and costs nothing; it is that of an inode whose attributes are not known.
+// Class is a storage policy: a number of full copies, and perhaps a rule for where they lie. The zero Class has no
+// copies and costs nothing; it stands for the class of an inode whose attributes are not known.
 type Class struct {
 	rule   *Rule
 	copies uint8
@@ -64,16 +64,16 @@ func Stricter(a, b Class) Class {
 // Copies returns how many copies each chunk should have.
 func (c Class) Copies() int { return int(c.copies) }
 
-// Quorum returns how many copies an operation needs that asks for n: a class with fewer never has that many.
+// Quorum returns n, capped at the class's number of copies, for an operation that wants n copies.
 func (c Class) Quorum(n int) int { return min(n, c.Copies()) }
 
-// Cost returns the bytes on disks that size bytes of a file take as copies. Price knows of erasure codes.
+// Cost returns the bytes on disks that size bytes of a file take as full copies. For erasure codes, use Price.
 func (c Class) Cost(size uint64) uint64 { return size * uint64(c.copies) }
 
 // Fit returns how many bytes of a file fit into space bytes on disks. The zero Class counts as one copy.
 func (c Class) Fit(space uint64) uint64 { return space / uint64(c.OrSingle().copies) }
 
-// Shortfall returns how many copies must be made of a chunk that has valid ones.
+// Shortfall returns how many copies must be made of a chunk that has the given number of valid ones.
 func (c Class) Shortfall(valid int) int { return max(c.Copies()-valid, 0) }
 
 // Need is what a chunk needs to meet its class. A higher value is more urgent.
@@ -81,14 +81,14 @@ type Need uint8
 
 // The needs.
 const (
-	Met        Need = iota // it has as many valid copies as it should
-	Excess                 // it has more
-	Degraded               // it has fewer, and survives the loss of another one
-	Endangered             // it has fewer, and only one
-	Missing                // it has none, so there is nothing to copy from
+	Met        Need = iota // as many valid copies as the class asks for
+	Excess                 // more copies than the class asks for
+	Degraded               // too few copies, but at least two
+	Endangered             // too few copies: only one
+	Missing                // no copy, so there is nothing to copy from
 )
 
-// Need returns what a chunk with so many valid copies needs.
+// Need returns what a chunk with the given number of valid copies needs.
 func (c Class) Need(valid int) Need {
 	switch {
 	case valid == 0:

@@ -16,9 +16,9 @@ func (r *Rule) Code() stripe.Geometry {
 	return r.code
 }
 
-// Part returns the rule for one part of a stripe: it has one term, and Apart and Mode of r. A stripe may outlive its
-// class's code; under a rule for copies its parts are only kept as far apart as those, and if that is by hosts the result
-// is nil.
+// Part returns the rule for one data or parity part of a stripe: one term, with the Apart and Mode of r. A stripe may
+// remain after its class has changed to copies. Its parts are then only kept as far apart as the copies, and the result
+// is nil if that is by hosts.
 func (r *Rule) Part(parity bool) *Rule {
 	switch {
 	case r == nil:
@@ -32,10 +32,10 @@ func (r *Rule) Part(parity bool) *Rule {
 // Code returns the erasure code of the class; the zero Geometry if it has copies.
 func (c Class) Code() stripe.Geometry { return c.rule.Code() }
 
-// Worth returns how many copies are as safe as a stripe with so many valid parts: 0 if it cannot be read.
+// Worth returns how many copies are as safe as a stripe with the given number of valid parts: 0 if it cannot be read.
 func Worth(g stripe.Geometry, valid int) int { return max(valid-int(g.K)+1, 0) }
 
-// complete derives the text, and the rules of the parts, from the rest.
+// complete derives r.text and r.parts from the other fields.
 func (r *Rule) complete() {
 	for i := range r.parts {
 		switch {
@@ -83,7 +83,7 @@ var (
 // mooseK is the number of data parts where MooseFS's form leaves it out.
 const mooseK = "8"
 
-// code reads an erasure code with its labels; false: there is none.
+// code parses an erasure code with its labels, and reports false if none comes next.
 func (p *parser) code() bool {
 	if !codeBegins.MatchString(p.rest()) {
 		return false
@@ -93,7 +93,7 @@ func (p *parser) code() bool {
 		p.fail("an erasure code is written as ec(4,2): data parts and parity parts")
 		return true
 	}
-	k, _ := strconv.Atoi(cmp.Or(form[1], form[3], mooseK)) // one that is too large is the largest int
+	k, _ := strconv.Atoi(cmp.Or(form[1], form[3], mooseK)) // on overflow Atoi gives the largest int
 	m, _ := strconv.Atoi(cmp.Or(form[2], form[4], form[5]))
 	switch {
 	case k < stripe.MinK || k > stripe.MaxK:
@@ -113,7 +113,7 @@ func (p *parser) code() bool {
 	return true
 }
 
-// partTerms reads what follows the numbers of a code.
+// partTerms parses the label expressions for data and parity parts that may follow the numbers of an erasure code.
 func (p *parser) partTerms() (data, parity *expr) {
 	data = &expr{op: opAny}
 	if p.atMode() || !p.take(":", ",", ";") && p.atEnding() {

@@ -54,7 +54,7 @@ func (r *Rule) format() string {
 	return text
 }
 
-// formatTerms writes equal neighbours once, behind their number.
+// formatTerms writes the terms, with a run of equal ones as a count and one term: "2ssd".
 func (r *Rule) formatTerms(spell func(string) string) string {
 	var parts []string
 	for i := 0; i < len(r.terms); {
@@ -123,8 +123,8 @@ func (r *Rule) MooseFS() string {
 	return r.formatTerms(braced) + r.MooseFSEnding()
 }
 
-// MooseFS3 returns the rule as MooseFS 3 prints it, each term as a sum of products: "[A] , [BX+BY]". What that version
-// cannot say is written as by MooseFS. ParseMooseFS reads it.
+// MooseFS3 returns the rule as MooseFS 3 prints it, each term as a sum of products: "[A] , [BX+BY]". What MooseFS 3
+// cannot express is written as by the method MooseFS. ParseMooseFS reads the result.
 func (r *Rule) MooseFS3() string {
 	if r == nil || r.code.Coded() {
 		return r.MooseFS()

@@ -44,7 +44,7 @@ func Join(a, b Class) Class {
 	return Under(&r)
 }
 
-// ruled returns the rule of the class, also for a goal.
+// ruled returns the class's rule, or the equivalent plain rule if the class is only a goal.
 func (c Class) ruled() *Rule {
 	if c.rule == nil {
 		return Plain(c.OrSingle().Copies())
@@ -60,7 +60,8 @@ func (r *Rule) apartLike(other *Rule) bool {
 	return r.apart == other.apart && slices.Equal(r.zones, other.zones)
 }
 
-// joinApart gives r the failure domains of two rules. It can have only one kind: the zones of another come back as terms.
+// joinApart gives r the failure domains of x and y. A rule can have only one kind of domain, so the zones of a second
+// kind are returned as terms.
 func (r *Rule) joinApart(x, y *Rule) (zones []*expr) {
 	if x.apart == ApartHost || y.apart == ApartRack {
 		x, y = y, x
@@ -77,7 +78,8 @@ func (r *Rule) joinApart(x, y *Rule) (zones []*expr) {
 	return nil
 }
 
-// zoneTerms returns terms whose copies are as far apart as the rule asks: each avoids the zones dealt to the others.
+// zoneTerms returns terms that keep copies in different zones, as the rule asks: the zones are divided among the terms,
+// and each term excludes those of the others.
 func (r *Rule) zoneTerms() []*expr {
 	terms := make([]*expr, r.Spread(r.Copies()))
 	for i := range terms {
@@ -96,8 +98,8 @@ func (r *Rule) zoneTerms() []*expr {
 	return terms
 }
 
-// joinParts reports whether r has a code whose parts serve the labels of another rule. Parts that could be anywhere take
-// on the labels of another code.
+// joinParts reports whether r has an erasure code whose parts satisfy the labels of other. If other has a code, too,
+// parts of r without labels take on its labels.
 func (r *Rule) joinParts(other *Rule) bool {
 	if !r.code.Coded() {
 		return false
@@ -120,8 +122,8 @@ func (r *Rule) joinParts(other *Rule) bool {
 	return true
 }
 
-// joinTerms has each of some terms served by a copy of its own: one that does so already, one that could be anywhere, or
-// a further one. Beyond MaxCopies it takes them from the second half.
+// joinTerms changes r so that each wanted term is satisfied by a copy of its own: one that satisfies it already, one
+// without labels, or an added one. If that would exceed MaxCopies, it reassigns copies in the second half of r.
 func (r *Rule) joinTerms(wanted []*expr) {
 	var left []*expr
 	m := r.Matching()
@@ -150,7 +152,7 @@ func (r *Rule) joinTerms(wanted []*expr) {
 	give(func(i int) bool { return i > MaxCopies/2 })
 }
 
-// confine gives the labels of a strict rule to the copies that could be anywhere.
+// confine gives the labels of by, if by is strict, to the copies of r that have none.
 func (r *Rule) confine(by *Rule) {
 	if r.mode == Strict || by.mode != Strict || slices.ContainsFunc(by.terms, func(e *expr) bool { return !e.chooses() }) {
 		return

@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// The labels that a disk has by its kind.
+// The labels that a disk gets automatically, by its medium.
 const (
 	HDD = "hdd"
 	SSD = "ssd"
@@ -137,8 +137,8 @@ func wordLength(s string) int {
 	return n
 }
 
-// areLetters reports whether s is MooseFS's letters side by side, and not a word: it consists of capitals. The labels
-// that disks have by themselves are words in any case; as letters they would name one twice.
+// areLetters reports whether s is MooseFS's letters side by side, and not a word: it consists of capitals. SSD and HDD
+// are words nevertheless; as letters they would name one label twice.
 func areLetters(s string) bool {
 	return s != "" && s != "SSD" && s != "HDD" && strings.Trim(s, capitals) == ""
 }

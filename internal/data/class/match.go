@@ -30,7 +30,7 @@ type holder struct {
 	index int32
 }
 
-// NewMatching returns the empty matching for a rule of so many copies.
+// NewMatching returns the empty matching for a rule with the given number of copies.
 func NewMatching(copies int) Matching { return Matching{all: firstTerms(min(copies, MaxCopies))} }
 
 // Add offers a copy that may serve the given terms, and reports whether the matching has grown. Earlier copies may get
@@ -68,8 +68,8 @@ func (m *Matching) Full() bool { return m.taken == m.all }
 // Open returns the terms without a copy.
 func (m *Matching) Open() Terms { return m.all &^ m.taken }
 
-// Wanted returns the terms of which a further copy must fit one to enlarge the matching: the open ones, and those whose
-// holders could move on to a wanted one.
+// Wanted returns the terms through which a further copy could enlarge the matching: the open terms, and those whose
+// holders could move on to a wanted term.
 func (m *Matching) Wanted() Terms {
 	wanted := m.Open()
 	for before := Terms(0); before != wanted; {

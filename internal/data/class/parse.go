@@ -7,7 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of an expression. The changelog stores canonical text, which every later version must read: they never fall.
+// Limits of an expression. They must never be lowered: the changelog stores expressions, which every later version must
+// read.
 const (
 	maxInput = 4096 // bytes as typed
 	maxDepth = 16   // brackets and negations within each other
@@ -104,7 +105,7 @@ func parse(s string, words bool) (*Rule, error) {
 	return &rule, nil
 }
 
-// parser reads by recursive descent. After the first error it sees the end of the text.
+// parser reads an expression by recursive descent. After the first error it behaves as if at the end of the text.
 type parser struct {
 	text  string
 	words bool // labels may be words without braces
@@ -113,7 +114,7 @@ type parser struct {
 	rule  Rule
 	err   *SyntaxError
 
-	lettersEnd int // the text before it is known to be letters side by side
+	lettersEnd int // up to this offset the text is known to be one-letter labels side by side
 }
 
 func (p *parser) fail(format string, args ...any) { p.failAt(p.pos, format, args...) }
@@ -369,7 +370,7 @@ func (p *parser) mode() {
 // apartNames are the words that name a kind of failure domain, and so are no label after apart.
 var apartNames = map[string]Apart{"host": ApartHost, "hosts": ApartHost, "rack": ApartRack, "racks": ApartRack}
 
-// apart reads what follows "apart=" or "/". With named, that may be one of apartNames.
+// apart parses what follows "apart=" or "/". If named is set, it also accepts the words in apartNames.
 func (p *parser) apart(named bool) {
 	r := &p.rule
 	r.namesApart = true

@@ -6,11 +6,11 @@ import (
 	"github.com/varvefs/varve/internal/data/stripe"
 )
 
-// Price says what the bytes of files take on disks. Those in short chunks, which are never coded, take so many copies;
-// the others may take less. The zero Price is nothing.
+// Price says what the bytes of files take on disks. Bytes in short chunks, which are never erasure-coded, take full
+// copies; the others may take less. The zero Price costs nothing.
 type Price struct {
 	copies uint8
-	// Of the other bytes, data take as much as parts do.
+	// Bytes in chunks that are not short take parts/data times their size.
 	data, parts uint8
 }
 
@@ -51,5 +51,5 @@ func (p Price) Fit(space uint64) uint64 {
 	return fit
 }
 
-// Short reports whether a chunk of which its file has so many bytes stays in copies under an erasure code.
+// Short reports whether a chunk of length bytes is too short to be erasure-coded, and so stays in copies.
 func Short(length uint64) bool { return length < stripe.MinLength }

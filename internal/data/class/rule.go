@@ -22,7 +22,7 @@ type Mode uint8
 const (
 	Standard Mode = iota // wait for busy servers; take any if the right ones are full or absent, and move the copy later
 	Strict               // never take a server with the wrong labels
-	Loose                // take any, even if the right ones are only busy
+	Loose                // take any server, even if the right ones are only busy
 )
 
 // ParseMode reads a mode in Varve's or MooseFS's spelling.
@@ -66,9 +66,9 @@ type Rule struct {
 	terms      []*expr // equal neighbours are the same pointer
 	apart      Apart
 	zones      []string // the labels of ApartLabels, in order
-	spread     int      // of a Join: so many racks or zones are enough; 0: one for each copy
+	spread     int      // set by Join: this many racks or zones are enough; 0: one for each copy
 	mode       Mode
-	namesApart bool // the expression names it, even if as the default
+	namesApart bool // the expression states apart explicitly, even if as the default
 	namesMode  bool
 	labelled   bool
 	text       string
@@ -134,7 +134,7 @@ var plainRules = func() (rules [MaxCopies + 1]*Rule) {
 	return rules
 }()
 
-// Plain returns the rule of a goal: so many copies on any servers. It is nil for 0.
+// Plain returns the rule of a goal: the given number of copies on any servers. It is nil for 0.
 func Plain(copies int) *Rule { return plainRules[min(copies, MaxCopies)] }
 
 // Copies returns the number of terms.
@@ -167,7 +167,7 @@ func (r *Rule) Mode() Mode {
 	return r.mode
 }
 
-// OrMode returns the rule as it applies in a class of that mode: a mode that the rule names goes first.
+// OrMode returns the rule with mode m, unless the rule names a mode of its own.
 func (r *Rule) OrMode(m Mode) *Rule {
 	if r == nil || r.namesMode || m == Standard {
 		return r
@@ -186,8 +186,8 @@ func (r *Rule) Apart() Apart {
 	return r.apart
 }
 
-// Spread returns over how many racks or zones so many copies must be spread, if the rule keeps them Apart. Under a code
-// two are enough: like a stripe, the copies then survive the loss of one.
+// Spread returns over how many racks or zones the given number of copies must be spread, if the rule keeps them Apart.
+// Under an erasure code two are enough: like a stripe, the copies then survive the loss of one.
 func (r *Rule) Spread(copies int) int {
 	if r.Code().Coded() {
 		return min(copies, 2)

@@ -5,8 +5,8 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// Checked returns a Sink that refuses what breaks the rules of records, extents and positions, and passes on the rest.
-// It cannot know whether they fit a tree.
+// Checked returns a Sink that refuses what breaks the rules of records, extents and positions, and passes the rest to
+// next. It does not check whether the records fit the target's tree.
 func Checked(next Sink) Sink { return &checked{next: next, open: map[uint32]uint64{}} }
 
 type checked struct {

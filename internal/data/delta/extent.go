@@ -6,7 +6,7 @@ import (
 	"github.com/varvefs/varve/codec"
 )
 
-// Encoding says how an extent has its bytes. The numbers are on the wire and on disk: append only.
+// Encoding says how the bytes of an extent are stored. The numbers are on the wire and on disk: append only.
 type Encoding uint8
 
 // The encodings.
@@ -29,7 +29,7 @@ type Extent struct {
 	Bytes    []byte
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the extent.
 func (e *Extent) Fields(c *codec.Codec) {
 	c.U32((*uint32)(&e.ID))
 	c.U64(&e.Off)

@@ -12,11 +12,11 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// UUID is the same for a snapshot and all its copies, in any cluster. It is random, so a cluster that was set back
-// never gives one to another tree.
+// UUID identifies a snapshot and all its copies, in any cluster. It is random, so a cluster that was rolled back never
+// reuses one for another tree.
 type UUID [16]byte
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the UUID.
 func (u *UUID) Fields(c *codec.Codec) {
 	for i := range u {
 		c.U8(&u[i])
@@ -25,7 +25,7 @@ func (u *UUID) Fields(c *codec.Codec) {
 
 func (u UUID) String() string { return hex.EncodeToString(u[:]) }
 
-// IsZero reports whether it stands for no snapshot.
+// IsZero reports whether u is the zero UUID, which stands for no snapshot.
 func (u UUID) IsZero() bool { return u == UUID{} }
 
 // repairedMark begins the UUID of a snapshot whose bytes a repair has changed.
@@ -38,13 +38,13 @@ func (u UUID) Repaired(salt uint64) UUID {
 	return u
 }
 
-// IsRepaired reports whether Repaired has made it.
+// IsRepaired reports whether u is a result of Repaired.
 func (u UUID) IsRepaired() bool { return string(u[:len(repairedMark)]) == repairedMark }
 
-// MarshalText is for JSON.
+// MarshalText returns the UUID in hexadecimal, for JSON.
 func (u UUID) MarshalText() ([]byte, error) { return []byte(u.String()), nil }
 
-// UnmarshalText is for JSON.
+// UnmarshalText parses a UUID in hexadecimal, for JSON.
 func (u *UUID) UnmarshalText(text []byte) error {
 	b, err := hex.DecodeString(string(text))
 	if copy(u[:], b); err != nil || len(b) != len(u) {
@@ -60,7 +60,7 @@ type Snap struct {
 	Time int64  `json:"time"` // nanoseconds since 1970, by the source's clock: only to be shown
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the Snap.
 func (s *Snap) Fields(c *codec.Codec) {
 	s.UUID.Fields(c)
 	c.Str(&s.Name, inode.NameMax)
@@ -74,7 +74,7 @@ type Header struct {
 	Start Position `json:"start"`
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the header.
 func (h *Header) Fields(c *codec.Codec) {
 	h.Base.Fields(c)
 	h.Snap.Fields(c)
@@ -84,17 +84,17 @@ func (h *Header) Fields(c *codec.Codec) {
 // MaxCursor bounds Position.Cursor.
 const MaxCursor = 512
 
-// Position is a place in a delta at which a sender can go on.
+// Position is a place in a delta from which a sender can resume.
 type Position struct {
-	// Delta is equal only for equal records. Those of two clusters differ, even between the same snapshots.
+	// Delta identifies the sequence of records. Two clusters have different ones, even between the same snapshots.
 	Delta   UUID   `json:"delta"`
-	Records uint64 `json:"records"` // before it, of those whose Op Counts
-	// The master lists from Cursor on, of which the sender passes over Skip counted records.
+	Records uint64 `json:"records"` // the number of earlier records whose Op Counts
+	// To resume, the master lists records from Cursor on, and the sender skips the first Skip counted ones.
 	Cursor []byte `json:"cursor,omitempty"`
 	Skip   uint32 `json:"skip,omitempty"`
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the position.
 func (p *Position) Fields(c *codec.Codec) {
 	p.Delta.Fields(c)
 	c.U64(&p.Records)
@@ -126,9 +126,9 @@ type Sink interface {
 	// Extent comes after the record of its Chunk, and before the next Checkpoint and the file's Set, Share or Lose.
 	// Extents of up to MaxOpen chunks may be mixed.
 	Extent(Extent) error
-	// Checkpoint says that all before a position has been passed. It need not wait until that is durable.
+	// Checkpoint says that everything before a position has been passed to the Sink. It need not wait for durability.
 	Checkpoint(Position) error
-	// End returns when all is durable. records is what a Position would have.
+	// End returns when the whole delta is durable. records is the total, counted as in Position.Records.
 	End(records uint64) error
 }
 

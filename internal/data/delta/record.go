@@ -13,8 +13,8 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// ID stands for an inode within one delta, from its Bind or Make on. So no table outlives a delta, the two sites can
-// change roles, and no record can name anything outside the directory.
+// ID stands for an inode within one delta, from its Bind or Make record on. So no table of IDs outlives a delta, source
+// and target can change roles, and no record can name anything outside the directory.
 type ID uint32
 
 // Root is the directory that the snapshots were taken of.
@@ -28,22 +28,22 @@ type Op uint8
 const (
 	// Bind gives ID to what the base has under Name in Dir. It may be repeated.
 	Bind Op = iota + 1
-	// Remove takes Name from Dir, if it still names what it does in the base. That inode and all below it live on to the
-	// end of the delta, for Link. All removals come first.
+	// Remove removes Name from Dir, if it still names the inode that it does in the base. That inode and all below it
+	// live on to the end of the delta, for Link. All removals come first.
 	Remove
-	// Link gives an inode of the base Name in Dir. A directory moves there.
+	// Link gives an inode of the base the name Name in Dir. A directory is moved there.
 	Link
 	// Make gives a new inode Name in Dir. It has Kind, Rdev, and Value as the target of a symbolic link; until its Set it
 	// is root's, with mode 0. Each of its hard links has a Make, and one of them is followed by the rest of its records.
 	Make
-	// Truncate shortens a file to Size. One that is emptied is no longer lost.
+	// Truncate shortens a file to Size. Truncation to 0 undoes an earlier Lose.
 	Truncate
 	// Chunk announces the extents that differ in chunk Index of a file, whose Size it will be. The first Common bytes of
 	// the file are as in the base so far, and the rest is a hole.
 	Chunk
 	// Set gives an inode Attr and, if it is a file, Size. It removes all extended attributes.
 	Set
-	// Xattr sets the extended attribute Name to Value. They follow their Set.
+	// Xattr sets the extended attribute Name to Value. An inode's Xattr records follow its Set.
 	Xattr
 	// Lose says that the sender cannot read a file; Value is why. The file is then empty and has mode 0, whatever Chunk
 	// and Set say, in this and in later snapshots.
@@ -55,7 +55,7 @@ const (
 	endOfOps
 )
 
-// MaxLost is how many lost files a snapshot can have.
+// MaxLost is how many files of a snapshot may be unreadable at the sender (see Lose).
 const MaxLost = 1000
 
 var opNames = [endOfOps]string{"", "bind", "remove", "link", "make", "truncate", "chunk", "set", "xattr", "lose", "share"}
@@ -67,18 +67,18 @@ func (o Op) String() string {
 	return opNames[o]
 }
 
-// Counts reports whether a record counts in a Position. Those that do are the same whenever a delta is sent, except
-// that a Share and a Chunk can stand for each other.
+// Counts reports whether records with this Op are counted in a Position. The counted records are the same whenever a
+// delta is sent, except that a Share and a Chunk can stand for each other.
 func (o Op) Counts() bool { return o != Bind && o != Lose }
 
-// Attr is what Set sets. Storage class, trash time and quotas do not travel.
+// Attr is the attributes that a Set record sets. Storage class, trash time and quotas are not transferred.
 type Attr struct {
 	Mode, Uid, Gid             uint32
 	Extra                      inode.Extra
 	Atime, Mtime, Ctime, Btime int64
 }
 
-// Record is one step. Its Op says which fields count.
+// Record is one step of a delta. Its Op says which fields are used.
 type Record struct {
 	Op           Op
 	Kind         inode.Kind
@@ -90,7 +90,7 @@ type Record struct {
 	From         Origin
 }
 
-// Origin is the chunk that a Share takes. It is as long as the one that it replaces.
+// Origin names the chunk whose bytes a Share record reuses. Both chunks have the same length.
 type Origin struct {
 	ID    ID
 	Index uint32
@@ -100,10 +100,10 @@ type Origin struct {
 // MinRecord is the length of the shortest encoded record.
 const MinRecord = 9
 
-// Bytes is at least the length of the encoded record.
+// Bytes returns an upper bound of the record's encoded length.
 func (r *Record) Bytes() int { return 64 + len(r.Name) + len(r.Value) }
 
-// Fields encodes and decodes. Whoever gets a record from outside calls Check.
+// Fields encodes or decodes the record. Call Check on a record that was decoded from outside input.
 func (r *Record) Fields(c *codec.Codec) {
 	c.U8((*uint8)(&r.Op))
 	c.U32((*uint32)(&r.ID))
@@ -152,7 +152,7 @@ func (a *Attr) fields(c *codec.Codec) {
 	}
 }
 
-// Check refuses a record that is wrong in any tree.
+// Check refuses a record that is invalid by itself, whatever the tree that it is applied to.
 func (r *Record) Check() error {
 	if fault := r.fault(); fault != "" {
 		return status.Errorf(status.BadMessage, "the record (%v) %s", r, fault)

@@ -6,8 +6,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Worse returns the error that stands for the failures of two replicas of one read; a may be nil. It is status.Corrupt
-// only if no replica that has failed otherwise can have the bytes. One of another version does not have them.
+// Worse returns the error to report when two replicas have failed one read; a may be nil. From least to most important:
+// status.StaleVersion, status.Corrupt, any other error. So the result is Corrupt only if no replica can have the bytes.
 func Worse(a, b error) error {
 	weight := func(err error) int {
 		switch status.CodeOf(err) {

@@ -13,8 +13,9 @@ type partSet uint32
 func (s partSet) has(i int) bool { return s>>i&1 != 0 }
 func (s partSet) len() int       { return bits.OnesCount32(uint32(s)) }
 
-// decode computes the range s of the data parts that lack it, and reports whether that has succeeded. After a first
-// mismatch it tries each table of Sums with the data parts that fit to it and each choice of parity parts.
+// decode computes range s of the data parts that lack it, and reports whether it has succeeded. After a first checksum
+// mismatch it tries each table of stripe.Sums, with the data parts that match the table and each choice of parity
+// parts.
 func (p *Plan) decode(s span) bool {
 	k := int(p.g.K)
 	var there partSet
@@ -66,7 +67,7 @@ type decoder struct {
 	out  [stripe.MaxK][]byte
 }
 
-// wrong returns those of some data parts that do not match the Sums.
+// wrong returns the parts in data that do not match d.sums.
 func (d *decoder) wrong(data partSet) (wrong partSet) {
 	for i := range int(d.p.g.K) {
 		for at := d.span.from; data.has(i) && !wrong.has(i) && at < d.span.to; {
@@ -81,8 +82,8 @@ func (d *decoder) wrong(data partSet) (wrong partSet) {
 	return wrong
 }
 
-// try computes the data parts that are not in data, with each choice of the parity parts until the result is right,
-// and gives it to those of them that are waited for.
+// try computes the data parts that are not in data, with each choice of the parity parts until the result matches
+// d.sums. It stores the result in the parts that the Plan still needs.
 func (d *decoder) try(data, parity partSet) bool {
 	k := int(d.p.g.K)
 	for choice := partSet(1) << k; choice <= parity; choice += 1 << k {

@@ -21,9 +21,9 @@ func Direct(loc *wire.ChunkLoc, off, n uint32) (part int, at uint32, ok bool) {
 	return part, at, true
 }
 
-// Outdated reports whether what was read at the location was may be wrong, since the chunk is at now after the read. A
-// punch or a truncation hides bytes of the stripe, and then makes a hole in the overlay. A read that knows only of the
-// hole finds bytes in it that were overwritten long ago.
+// Outdated reports whether a read at location was may have returned wrong bytes, given the chunk's location now after
+// the read. A punch or a truncation hides bytes of the stripe, and then makes a hole in the overlay. A read that sees
+// the hole but not the hiding returns bytes of the stripe that were overwritten long ago.
 func Outdated(was, now *wire.ChunkLoc) bool {
 	a, b := was.Stripe, now.Stripe
 	return !was.Bare && (b == nil || now.Chunk != was.Chunk || min(now.Valid, b.Valid) < min(was.Valid, a.Valid) ||
@@ -42,7 +42,7 @@ func Lost(loc *wire.ChunkLoc) bool {
 	return left < int(loc.Stripe.K)
 }
 
-// Unknown is the map of a part that cannot be asked: it may have data anywhere.
+// Unknown returns the extent map to assume for a part that cannot be asked: it may have data anywhere.
 func Unknown() []wire.Range { return []wire.Range{{Len: chunk.Size}} }
 
 // Filled says where a Coded chunk has data, in ascending order, given the maps of its overlay and of its data parts.

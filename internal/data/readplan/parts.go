@@ -6,18 +6,18 @@ import (
 
 // part is what a Plan knows of one part. All its spans and segments are whole blocks.
 type part struct {
-	need     span      // for the result; empty for parity
-	asked    span      // each byte of it once
+	need     span      // the range that the result needs; empty for parity
+	asked    span      // the range requested so far, each byte once
 	stored   []segment // the answers
-	computed []segment // not nil: it has all of need
+	computed []segment // decoded from other parts; if not nil, it covers need
 
 	askedSums bool
-	sums      []byte // for Plan.rows
+	sums      []byte // the part's stripe.Sums for Plan.rows
 
 	pending int   // requests without an answer
-	late    bool  // or to be avoided
-	err     error // it is of no more use
-	gone    bool  // it has no copy, and none will return
+	late    bool  // slow to answer, or excluded by Options.Avoid
+	err     error // not nil: the part has failed, and is not asked again
+	gone    bool  // the part has no replica, and none will return
 }
 
 // hopeless reports whether it is of no use to wait for the part.
@@ -45,13 +45,13 @@ func (v *part) has(s span) bool {
 	return true
 }
 
-// damaged reports whether the part has failed for its bytes.
+// damaged reports whether the part has failed with status.Corrupt.
 func (v *part) damaged() bool { return status.CodeOf(v.err) == status.Corrupt }
 
-// ready reports whether the part has given its share of the result.
+// ready reports whether the needed range of the part has been read or decoded.
 func (v *part) ready() bool { return v.computed != nil || v.has(v.need) }
 
-// segments has that share.
+// segments returns the part's bytes for the result: the decoded ones, or else those that were read.
 func (v *part) segments() []segment {
 	if v.computed != nil {
 		return v.computed
@@ -98,7 +98,7 @@ func (p *Plan) missing() (s span) {
 	return s
 }
 
-// count is the number of parts for which is holds.
+// count returns the number of parts for which the function is reports true.
 func (p *Plan) count(is func(*part) bool) (n int) {
 	for i := range p.parts {
 		if is(&p.parts[i]) {
@@ -120,8 +120,8 @@ func (p *Plan) beyondRepair() int {
 	return -1
 }
 
-// askSources asks K parts for a range that is to be decoded, and one of them for the Sums. It asks all that are left if
-// fewer are prompt, or if one is wrong.
+// askSources asks K parts for a range that is to be decoded, and a parity part for the stripe.Sums. It asks all
+// remaining parts if fewer than K are prompt, or after a checksum mismatch.
 func (p *Plan) askSources(s span) {
 	prompt := func(v *part) bool { return v.err == nil && (!v.late || v.has(s)) }
 	all := p.mismatch || p.count(prompt) < int(p.g.K)
@@ -172,7 +172,7 @@ func (p *Plan) giveUp(culprit int) {
 	p.fail(culprit, err)
 }
 
-// urgency orders errors. It is 0 for none and for damage.
+// urgency ranks errors for giveUp, which reports the highest. It is 0 for nil and for status.Corrupt.
 func urgency(err error) int {
 	switch code := status.CodeOf(err); {
 	case err == nil, code == status.Corrupt:

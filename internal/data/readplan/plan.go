@@ -29,12 +29,12 @@ const Overlay = -1
 type Request struct {
 	Part     int
 	Off, Len uint32 // in the part, or the overlay
-	Sums     bool   // the bytes are of the table stripe.Sums
+	Sums     bool   // the request is for the part's table of stripe.Sums
 }
 
-// Options may all be left out.
+// Options adjust a Plan. All fields are optional.
 type Options struct {
-	// Avoid says of a part that it is to be asked only if there is no other way.
+	// Avoid reports whether a part should be read only if there is no other way.
 	Avoid func(part int) bool
 	// Alloc gives memory for what is decoded, of any content. The Plan uses it until it is dropped.
 	Alloc func(n int) []byte
@@ -47,18 +47,18 @@ type Plan struct {
 	alloc func(n int) []byte
 	asked span // of the chunk
 
-	overlay []segment // its runs of data
+	overlay []segment // the overlay's runs of data
 	rest    []span    // of the chunk: what is taken from the stripe
-	rows    span      // of the parts: all that is needed of any
+	rows    span      // the range of offsets in the parts that covers what is needed of each
 	parts   []part
 
 	queue    []Request
 	pending  int  // requests without an answer
 	decoded  bool // parity was used
-	mismatch bool // what was decoded has not matched the Sums
+	mismatch bool // decoded bytes have failed the check against stripe.Sums
 	done     bool
 	err      error
-	culprit  int // the part whose error err is, or Overlay
+	culprit  int // the part that caused err, or Overlay
 }
 
 // Check returns the geometry of a location with a Stripe, or an error if the location is impossible.
@@ -111,8 +111,8 @@ func noCopy(id chunk.ID) error {
 	return status.Errorf(status.NoChunk, "no copy of chunk %v is known", id)
 }
 
-// Requests returns the requests that it has not returned before. Each is to get an Answer or to Fail, unless the Plan
-// is Done first.
+// Requests returns the requests that are new since the last call. The caller must call Answer or Fail for each, unless
+// the Plan is Done first.
 func (p *Plan) Requests() []Request {
 	queue := p.queue
 	if p.queue = nil; p.done {
@@ -171,7 +171,8 @@ func (p *Plan) Answer(q Request, filled []wire.Range, data []byte) {
 	p.advance()
 }
 
-// Fail notes that no replica has served a request. The overlay has no substitute.
+// Fail records that no replica has served a request. A part may then be decoded from others; a failure of the overlay
+// fails the Plan.
 func (p *Plan) Fail(q Request, err error) {
 	if p.pending--; p.done {
 		return
@@ -200,14 +201,14 @@ func (p *Plan) Late(q Request) {
 	}
 }
 
-// Done reports whether the bytes are there, or cannot be had.
+// Done reports whether the Plan has all bytes, or has failed.
 func (p *Plan) Done() bool { return p.done }
 
-// Err says why the bytes cannot be had. It is status.Corrupt only if the return of a chunkserver would not help.
+// Err returns why the Plan has failed, or nil. It is status.Corrupt only if the return of a chunkserver would not help.
 func (p *Plan) Err() error { return p.err }
 
-// Split says where to cut a read that has failed, if its pieces may succeed: a bad block fails all that is asked of
-// its part, also where the stripe has enough others. It returns an offset in the chunk, at the border of a block.
+// Split returns where to cut a failed read whose halves may succeed: one bad block fails the whole request to its part,
+// even in rows for which the stripe has enough other parts. at is an offset in the chunk, at a block boundary.
 func (p *Plan) Split() (at uint32, ok bool) {
 	switch {
 	case p.culprit == Overlay:
@@ -224,10 +225,10 @@ func (p *Plan) Culprit() wire.ChunkLoc { return p.Loc(Request{Part: p.culprit}) 
 // Decoded reports whether bytes were computed from parity.
 func (p *Plan) Decoded() bool { return p.decoded }
 
-// Mismatch reports whether a part was read that has right checksums of its own, and does not fit to the others.
+// Mismatch reports whether a part was read whose own checksums are right, but which contradicts the other parts.
 func (p *Plan) Mismatch() bool { return p.mismatch }
 
-// CopyTo fills dst with the bytes of the chunk from off on, of those that were planned. The Plan is Done without Err.
+// CopyTo fills dst with the planned bytes of the chunk from off on. The Plan must be Done without Err.
 func (p *Plan) CopyTo(dst []byte, off uint32) {
 	if !p.done || p.err != nil {
 		panic("BUG: bytes are taken from a read that has none")
@@ -253,15 +254,15 @@ func (p *Plan) CopyTo(dst []byte, off uint32) {
 	}
 }
 
-// Plain reports whether the answers are the planned bytes and hardly more: all have come from the data parts, and no
-// other part was asked. The Plan is Done without Err.
+// Plain reports whether the answers hold the planned bytes and hardly more: all have come from the data parts, and no
+// other part was asked. The Plan must be Done without Err.
 func (p *Plan) Plain() bool {
 	return len(p.rest) == 1 && p.rest[0] == p.asked && !p.decoded &&
 		p.count(func(v *part) bool { return v.asked != v.need }) == 0
 }
 
-// Slices returns the n bytes of the chunk from off on where they lie in the answers, one after the other. It leaves out
-// those that were not planned. The Plan is Plain.
+// Slices returns the n bytes of the chunk from off on as consecutive slices of the answers, without copying. It leaves
+// out bytes that were not planned. The Plan must be Plain.
 func (p *Plan) Slices(off, n uint32) [][]byte {
 	list := make([][]byte, 0, n/stripe.Unit+1)
 	for s := (span{off, off + n}).within(p.asked); !s.empty(); {
@@ -285,7 +286,7 @@ func (p *Plan) findRest() {
 	p.advance()
 }
 
-// addRest notes a hole of the overlay.
+// addRest records that off..end is a hole in the overlay, and so is read from the stripe.
 func (p *Plan) addRest(off, end uint32) {
 	s := p.loc.Stripe
 	for from, to := range stripe.Hidden(s.Hidden).Visible(off, min(end, s.Valid)) {

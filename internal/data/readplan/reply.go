@@ -18,8 +18,8 @@ func Verify(m *wire.Read, reply *wire.ReadReply, data []byte) error {
 	return nil
 }
 
-// extent returns where the got bytes of the reply to a read of n bytes at off begin; false: they do not fit to it. So
-// it is with the reply of a chunkserver that does not know Read.Sparse.
+// extent returns the offset at which the got bytes of the reply to a read of n bytes at off begin. ok is false if the
+// reply does not fit the read, as when the chunkserver does not know Read.Sparse.
 func extent(off, n uint32, sparse bool, filled []wire.Range, got int) (at uint32, ok bool) {
 	if !sparse {
 		return off, got == int(n)

@@ -22,7 +22,7 @@ func (s span) hull(o span) span {
 	return span{min(s.from, o.from), max(s.to, o.to)}
 }
 
-// blocks widens s to whole blocks: only those can be held against the Sums.
+// blocks widens s to whole blocks, since only those can be checked against stripe.Sums.
 func (s span) blocks() span {
 	if s.empty() {
 		return span{}

@@ -32,7 +32,8 @@ const MinLength = 1 << 20
 // Geometry is K data parts and M parity parts. The zero Geometry stands for whole copies.
 type Geometry struct{ K, M uint8 }
 
-// Of returns the geometry of so many parts of which k are data parts. It is not Valid if the numbers make no sense.
+// Of returns the geometry with the given number of parts, k of them data parts. It is not Valid if the numbers make no
+// sense.
 func Of(k uint8, parts int) Geometry {
 	if parts < int(k) || parts > MaxParts {
 		return Geometry{K: k}

@@ -12,7 +12,7 @@ const HiddenSize = Units / 8
 // Has reports whether a unit is hidden.
 func (h Hidden) Has(unit uint32) bool { return int(unit/8) < len(h) && h[unit/8]>>(unit%8)&1 != 0 }
 
-// With returns h with the units from..to.
+// With returns a copy of h in which the units from..to are hidden, too.
 func (h Hidden) With(from, to uint32) Hidden {
 	more := make(Hidden, HiddenSize)
 	copy(more, h)

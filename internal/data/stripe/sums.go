@@ -6,9 +6,9 @@ import (
 	"github.com/varvefs/varve/chunk"
 )
 
-// Sums is a range of the table that each parity part has behind its parity: the checksum of every block of the chunk, as
-// its writer has made it. A part's own checksums show that it is what was stored. These show that what was computed from
-// several parts is what was written, and which part is wrong if it is not.
+// Sums is a range of the checksum table that each parity part stores after its parity: the checksum of every block of
+// the chunk, as the writer computed it. A part's own checksums only show that it is what was stored. Sums show that
+// bytes decoded from several parts are what was written, and otherwise which part is wrong.
 type Sums struct {
 	first uint32 // block of the chunk
 	Bytes []byte // as they are stored
@@ -16,7 +16,8 @@ type Sums struct {
 
 const sumSize = 4
 
-// zeroSum is the checksum of a block of zeros. The table has each checksum XOR this one, so a hole is one there, too.
+// zeroSum is the checksum of a block of zeros. The table stores each checksum XOR zeroSum, so a hole in the chunk is a
+// hole in the table.
 var zeroSum = chunk.Sum(make([]byte, chunk.Block))
 
 // SumsRange says where a parity part has the Sums for the bytes from..to of the parts: n bytes at at.

@@ -16,7 +16,7 @@ type Range struct{ First, Last netip.Addr }
 // everything is "*".
 var everything = Range{netip.IPv4Unspecified(), lastOf(netip.PrefixFrom(netip.IPv6Unspecified(), 0))}
 
-// Contains reports whether the range has an address, which must be neither mapped nor have a zone.
+// Contains reports whether a is in the range. a must not be IPv4-mapped or have a zone.
 func (r Range) Contains(a netip.Addr) bool { return r.First.Compare(a) <= 0 && a.Compare(r.Last) <= 0 }
 
 // String is the shortest form that parseRange reads.

@@ -8,7 +8,7 @@ import (
 // index cuts the addresses into spans within which the same rule counts.
 type index struct {
 	starts []netip.Addr // of the spans, ascending; each ends where the next one begins
-	rules  []int        // for each span the last rule that has it, counted from 1; 0: none
+	rules  []int        // for each span, the last rule that covers it, counted from 1; 0: none
 }
 
 func newIndex(rules []Rule) index {
@@ -21,7 +21,7 @@ func newIndex(rules []Rule) index {
 	slices.SortFunc(starts, netip.Addr.Compare)
 	x := index{starts: slices.Compact(starts)}
 	x.rules = make([]int, len(x.starts))
-	taken := make([]int, len(x.starts)+1) // for each span: so many from it on have their rule, at least
+	taken := make([]int, len(x.starts)+1) // for each span: at least this many from it on already have a rule
 	for n, r := range slices.Backward(rules) {
 		first := x.span(r.Addresses.First)
 		for i := skip(taken, first); i < len(x.starts) && !r.Addresses.Last.Less(x.starts[i]); i = skip(taken, i) {
@@ -31,7 +31,7 @@ func newIndex(rules []Rule) index {
 	return x
 }
 
-// skip returns the first span from i on that is not taken, and shortens the way there.
+// skip returns the first span from i on that has no rule yet, and compresses the path to it in taken.
 func skip(taken []int, i int) int {
 	for ; taken[i] > 0; i += taken[i] {
 		taken[i] += taken[i+taken[i]]
@@ -47,7 +47,7 @@ func after(a netip.Addr) netip.Addr {
 	return netip.IPv6Unspecified()
 }
 
-// span is the one that has an address; -1: it lies before the first.
+// span returns the index of the span that contains a; -1: a lies before the first.
 func (x index) span(a netip.Addr) int {
 	i, found := slices.BinarySearchFunc(x.starts, a, netip.Addr.Compare)
 	if !found {

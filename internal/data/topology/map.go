@@ -86,7 +86,7 @@ func parseRule(words []string) (Rule, error) {
 	return Rule{addresses, rack}, err
 }
 
-// Lookup returns the last rule that has an address; false: none has.
+// Lookup returns the last rule that contains a; false: there is none.
 func (m Map) Lookup(a netip.Addr) (Rule, bool) {
 	i := m.index.span(a.Unmap().WithZone(""))
 	if i < 0 || m.index.rules[i] == 0 {

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// The least distances. Those between racks are greater: see Distance.
+// The smallest distances between hosts. Hosts in different racks have greater ones: see Distance.
 const (
 	SameHost = 0
 	SameRack = 1
@@ -24,8 +24,8 @@ const MaxRack = 255
 // separator stands between the parts of a rack's name.
 const separator = "|"
 
-// ParseRack returns the one form of a rack's name, which is a word, or a path of words such as "dc1|row2|r7". Case does
-// not count, and neither do spaces around the words. "" stands for a rack that is not known.
+// ParseRack returns the canonical form of a rack's name, which is a word, or a path of words such as "dc1|row2|r7".
+// Case and spaces around the words are ignored. "" stands for a rack that is not known.
 func ParseRack(text string) (string, error) {
 	if strings.TrimSpace(text) == "" {
 		return "", nil

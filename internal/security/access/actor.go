@@ -29,16 +29,16 @@ type Inode struct {
 	ACL inode.ACL
 }
 
-// Actor is whom a call is judged for; the zero value is the superuser. What flags forbid to everybody is not his
-// concern.
+// Actor is the identity whose permissions a call is checked against; the zero value is the superuser. Its methods do
+// not check what an inode's flags forbid to all users.
 type Actor struct {
 	inode.Cred
 	Dropped Capabilities // what a process of user 0 lacks, as in a container
 	Granted Capabilities // what a process has whatever its user is
 
-	// Bound allows all that processes of a user other than root can reach in any number of steps: an owner may do
-	// everything, since he could change the mode. So a bound does not depend on the order in which the changes of a
-	// mount arrive, nor refuses a write to a file that was created 0444.
+	// Bound makes the checks an upper bound: they allow all that processes of a user other than root can reach in any
+	// number of steps. An owner may do everything, since the owner could change the mode. So the result does not depend
+	// on the order in which a mount's changes arrive, and a write to a file that was created 0444 is allowed.
 	Bound bool
 	// Anybody widens a Bound to every user but root, in every group.
 	Anybody bool
@@ -54,8 +54,8 @@ const (
 	groupExec = 0o010
 )
 
-// Unborn stands for an inode whose creation by the same mount has not been applied yet. It is the actor's own, in a
-// group that he may not be in.
+// Unborn returns a stand-in for an inode whose creation by the same mount has not been applied yet. The actor owns it,
+// and its group is unknown.
 func (a *Actor) Unborn() Inode {
 	n := Inode{Attr: inode.Attr{Kind: inode.File, Mode: 0o777, Uid: a.Uid, Gid: unknown}}
 	if a.Anybody {
@@ -64,7 +64,7 @@ func (a *Actor) Unborn() Inode {
 	return n
 }
 
-// Capable says whether the actor has all these capabilities.
+// Capable reports whether the actor has all of the Linux capabilities caps.
 func (a *Actor) Capable(caps Capabilities) bool {
 	return a.Uid == 0 && a.Dropped&caps == 0 || a.Granted != 0 && a.Granted&caps == caps
 }
@@ -73,29 +73,29 @@ func (a *Actor) is(uid uint32) bool { return uid == a.Uid || a.Anybody && uid !=
 
 func (a *Actor) in(gid uint32) bool { return a.In(gid) || a.Anybody && gid != 0 && gid != unknown }
 
-// sticks says whether the sticky bit of a directory keeps a name of victim from the actor.
+// sticks reports whether the sticky bit of dir forbids the actor to remove a name of victim.
 func (a *Actor) sticks(dir, victim *inode.Attr) bool {
 	return Sticky(dir) && !a.Owns(dir) && !a.Owns(victim)
 }
 
-// Sticky says whether the right to remove a name from a directory depends on whose inode it names.
+// Sticky reports whether a directory has the sticky bit, which makes the removal of a name depend on ownership.
 func Sticky(dir *inode.Attr) bool { return dir.Mode&sticky != 0 }
 
-// Owns says whether the actor counts as the owner of an inode.
+// Owns reports whether the actor counts as the owner of an inode.
 func (a *Actor) Owns(n *inode.Attr) bool {
 	return a.is(n.Uid) || a.Uid != 0 && n.Extra&inode.NoOwner != 0 || a.Capable(CapFowner)
 }
 
-// MayGiveUser says whether the actor can make a user the owner of an inode that he has created.
+// MayGiveUser reports whether the actor can make uid the owner of an inode that the actor has created.
 func (a *Actor) MayGiveUser(uid uint32) bool { return a.is(uid) || a.Capable(CapChown) }
 
-// MayGiveGroup says whether the actor can give an inode of his to a group.
+// MayGiveGroup reports whether the actor can change the group of an own inode to gid.
 func (a *Actor) MayGiveGroup(gid uint32) bool { return a.in(gid) || a.Capable(CapChown) }
 
-// MayKeepSgid says whether the sgid bit stays when the actor sets the mode or access list of a group's inode.
+// MayKeepSgid reports whether the sgid bit stays when the actor sets the mode or ACL of an inode with group gid.
 func (a *Actor) MayKeepSgid(gid uint32) bool { return a.in(gid) || a.Capable(CapFsetid) }
 
-// Flags are those flags that the actor can set and clear on an inode of his.
+// Flags returns the flags that the actor can set and clear on an own inode.
 func (a *Actor) Flags() inode.Extra {
 	if a.Capable(CapImmutable) {
 		return ^inode.Extra(0)
@@ -103,19 +103,19 @@ func (a *Actor) Flags() inode.Extra {
 	return ^inode.Guards
 }
 
-// MayFlag says whether the actor can give an inode other flags.
+// MayFlag reports whether the actor can change the flags of n to becomes.
 func (a *Actor) MayFlag(n *inode.Attr, becomes inode.Extra) bool {
 	changes := n.Extra ^ becomes
 	switch {
 	case !a.Owns(n) && n.Extra&inode.NoOwner == 0, changes&^a.Flags() != 0:
 		return false
 	case changes&inode.NoOwner != 0 && !n.Extra.MaySet(inode.SetUid):
-		return false // its owner does not change either
+		return false // flags that forbid chown also forbid a change of NoOwner
 	}
 	return changes == 0 || n.Extra&inode.Immutable == 0 || a.Capable(CapImmutable)
 }
 
-// MayCopyXattr says whether the actor can read an extended attribute of an inode, and set it on one of his own.
+// MayCopyXattr reports whether the actor can read an extended attribute of from, and set it on an own inode.
 func (a *Actor) MayCopyXattr(from *inode.Attr, list inode.ACL, name string) bool {
 	switch {
 	case inode.IsACL(name):
@@ -128,21 +128,22 @@ func (a *Actor) MayCopyXattr(from *inode.Attr, list inode.ACL, name string) bool
 	return a.Capable(CapSysAdmin)
 }
 
-// Permits says whether mode and access list grant the actor need, made of inode.MayRead, MayWrite and MayExec.
+// Permits reports whether mode and ACL grant the actor need, made of inode.MayRead, MayWrite and MayExec.
 func (a *Actor) Permits(n *Inode, need uint32) bool { return a.granted(&n.Attr, n.ACL, need) }
 
 func (a *Actor) granted(n *inode.Attr, list inode.ACL, need uint32) bool {
 	switch {
 	case a.Bound && a.Owns(n):
 		return true
-	case a.Anybody: // the bits of the group are the mask of a list
+	case a.Anybody: // the mode's group bits are also the mask of an ACL
 		return n.Mode>>3&need == need || n.Mode&need == need
 	case a.Capable(CapDACOverride), a.Capable(CapDACRead) && need&inode.MayWrite == 0:
 		return true
 	case a.Uid != 0:
 		return n.May(&a.Cred, need, list)
 	}
-	// User 0 is a user like all others now. Attr.May lets that number pass, so he is checked under one that is free.
+	// User 0 without the capabilities is an ordinary user. Attr.May always lets uid 0 pass, so check under an unused
+	// ID.
 	const alias = inode.ACLNoID
 	who, seen, list := a.Cred, *n, slices.Clone(list)
 	who.Uid, seen.Extra = alias, n.Extra&^inode.NoOwner
@@ -157,8 +158,8 @@ func (a *Actor) granted(n *inode.Attr, list inode.ACL, need uint32) bool {
 	return seen.May(&who, need, list)
 }
 
-// Surely says whether uid surely has the rights need, which are those of one digit of a
-// mode. It knows no groups: others than the owner need what both the group and all others have.
+// Surely reports whether uid has the rights need (rwx bits) whatever its groups are. So a user other than the owner
+// needs them in both the group's and the others' bits, on an inode without an ACL.
 func Surely(a *inode.Attr, uid, need uint32) bool {
 	if uid == 0 {
 		return true
@@ -169,6 +170,6 @@ func Surely(a *inode.Attr, uid, need uint32) bool {
 	return a.Flags&inode.HasACL == 0 && a.Mode>>3&need == need && a.Mode&need == need
 }
 
-// ListCounts says whether Linux reads the access list of an inode. Unlike acl(5), it goes by the mode alone where the
+// ListCounts reports whether Linux consults the ACL of an inode. Unlike acl(5), Linux goes by the mode alone if the
 // mask is empty.
 func ListCounts(n *inode.Attr) bool { return n.Flags&inode.HasACL != 0 && n.Mode&0o070 != 0 }

@@ -13,7 +13,8 @@ type Tree interface {
 	ParentOf(ino inode.Ino) inode.Ino
 	// Names calls fn for each name of an inode.
 	Names(ino inode.Ino, fn func(parent inode.Ino, name string))
-	// Entrance gives the living directory whose .snapshot has a directory of a snapshot, if that was within top; else 0.
+	// Entrance returns the live directory whose .snapshot contains the snapshot directory dir, if dir was within top;
+	// else 0.
 	Entrance(dir, top inode.Ino) inode.Ino
 }
 
@@ -24,10 +25,10 @@ type Caller struct {
 	Tree Tree
 	Actor
 	Root     inode.Ino // of the mount, or of the bind mount or chroot that shows a part of it; 0: that of the file system
-	ReadOnly bool      // the mount is
-	// Fence is the root of the mount's credential, outside of which it must learn nothing; 0: it may see everything.
+	ReadOnly bool      // the mount is read-only
+	// Fence is the root of the mount's credential. The caller must learn nothing outside it; 0: no restriction.
 	Fence inode.Ino
-	// Grant is the number under which the trash knows the right to Fence; 0: it does not keep tenants apart.
+	// Grant is the number under which the trash records the right to Fence; 0: the trash does not keep tenants apart.
 	Grant uint32
 	// Hides reports whether a snapshot is a former tenant's; nil: none is.
 	Hides func(inode.SnapID) bool
@@ -36,7 +37,7 @@ type Caller struct {
 // Top is the root directory of the caller's mount.
 func (c *Caller) Top() inode.Ino { return max(c.Root, inode.Root) }
 
-// Inside says whether an inode is the root of the mount or has a name below it, whatever the modes on the way are.
+// Inside reports whether an inode is the root of the mount or has a name below it, whatever the modes on the way are.
 func (c *Caller) Inside(ino inode.Ino) bool { return c.Reach(ino) != status.NotFound }
 
 // Reach checks that a path leads from the root of the mount to the inode through directories that the caller may
@@ -168,8 +169,8 @@ func (c *Caller) Move(from, ino, to inode.Ino) error {
 	return nil
 }
 
-// Own checks that the caller may change what only the owner may: mode, times, access lists, goal, trash time.
-// Which of them the flags keep as they are, inode.Extra says.
+// Own checks that the caller may change what only the owner may: mode, times, ACLs, goal, trash time. The inode's flags
+// may still forbid some of these changes; see inode.Extra.
 func (c *Caller) Own(ino inode.Ino) error {
 	a, _, ok := c.Tree.Permissions(ino)
 	switch {
@@ -183,7 +184,7 @@ func (c *Caller) Own(ino inode.Ino) error {
 	return nil
 }
 
-// directory finds a directory that grants need.
+// directory returns the attributes of dir, if it is a directory that grants the caller need.
 func (c *Caller) directory(dir inode.Ino, need uint32) (inode.Attr, error) {
 	a, list, ok := c.Tree.Permissions(dir)
 	switch {
@@ -197,7 +198,7 @@ func (c *Caller) directory(dir inode.Ino, need uint32) (inode.Attr, error) {
 	return a, nil
 }
 
-// writable finds a directory in which names can be made.
+// writable returns the attributes of dir, if the caller may create names in it.
 func (c *Caller) writable(dir inode.Ino) (inode.Attr, error) {
 	if c.ReadOnly {
 		return inode.Attr{}, status.ReadOnly
@@ -209,7 +210,7 @@ func (c *Caller) writable(dir inode.Ino) (inode.Attr, error) {
 	return a, err
 }
 
-// take checks that a directory lets go of a name of victim.
+// take checks that the caller may remove a name of victim from dir.
 func (c *Caller) take(dir inode.Ino, victim *inode.Attr) error {
 	a, err := c.writable(dir)
 	if err == nil && (!a.Extra.MayTake() || c.sticks(&a, victim)) {

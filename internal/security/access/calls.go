@@ -7,7 +7,7 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// May is Permits with an error.
+// May returns status.Access unless mode and ACL grant the actor need.
 func (a *Actor) May(n *Inode, need uint32) error {
 	if !a.Permits(n, need) {
 		return status.Access
@@ -15,7 +15,7 @@ func (a *Actor) May(n *Inode, need uint32) error {
 	return nil
 }
 
-// ToOpen is what the flags of open(2) need of inode.MayRead and MayWrite.
+// ToOpen returns which of inode.MayRead and MayWrite an open(2) with these flags needs.
 func ToOpen(flags uint32) (need uint32) {
 	const writeOnly, accessMode, truncate = 1, 3, 0o1000
 	if flags&accessMode != writeOnly {
@@ -57,7 +57,8 @@ func (a *Actor) Make(kind inode.Kind) error {
 	return nil
 }
 
-// Created is the mode that a new inode may have: no sgid for a group that it inherits, and that the actor is not in.
+// Created returns the mode that a new inode in dir may have: without sgid if it is no directory, and inherits a group
+// that the actor is not in.
 func (a *Actor) Created(dir *Inode, kind inode.Kind, mode uint32) uint32 {
 	if kind != inode.Dir && (dir.Mode&setGID != 0 || dir.Gid == unknown) && !a.MayKeepSgid(dir.Gid) {
 		return mode &^ setGID
@@ -106,7 +107,7 @@ func (a *Actor) MaySet(n *Inode, sets uint32, to *inode.Attr) error {
 	case sets&(inode.SetGoal|inode.SetTrash) != 0:
 		return status.Perm
 	case !a.Bound && sets&inode.SetSize == 0 && sets&(given|now) != 0 && sets&(given|now) != now:
-		return status.Perm // a bound cannot tell: a mount replaces "now" by the time
+		return status.Perm // not for a Bound: a mount sends "now" as an explicit time
 	case sets&(given|now) != 0:
 		return a.May(n, inode.MayWrite)
 	case sets&(inode.SetKill|inode.SetUid|inode.SetGid) != 0 && !a.Permits(n, inode.MayWrite):
@@ -118,7 +119,8 @@ func (a *Actor) MaySet(n *Inode, sets uint32, to *inode.Attr) error {
 	return nil
 }
 
-// mayGive checks a change of owner and group. The owner stays, and may give the inode to his group.
+// mayGive checks a change of owner and group. Without CAP_CHOWN the owner must stay, and may only choose one of the
+// actor's groups.
 func (a *Actor) mayGive(n *Inode, sets uint32, to *inode.Attr) bool {
 	user := sets&inode.SetUid != 0 && to.Uid != n.Uid && (n.Uid != unknown || to.Uid == 0)
 	group := sets&inode.SetGid != 0 && to.Gid != n.Gid
@@ -132,7 +134,8 @@ func (a *Actor) mayGive(n *Inode, sets uint32, to *inode.Attr) bool {
 	return true
 }
 
-// Chmod checks chmod(2) itself, which MaySet cannot tell from the effect of a write. It returns the mode that is set.
+// Chmod checks a chmod(2), and returns the mode that is set. MaySet is laxer, since it cannot distinguish chmod from a
+// write that clears suid or sgid.
 func (a *Actor) Chmod(n *Inode, mode uint32) (uint32, error) {
 	if !a.Owns(&n.Attr) {
 		return 0, status.Perm
@@ -143,12 +146,13 @@ func (a *Actor) Chmod(n *Inode, mode uint32) (uint32, error) {
 	return mode, nil
 }
 
-// SgidOutlivesKill says whether inode.Attr.Kill leaves sgid on a file. Linux takes that, too, unless MayKeepSgid.
+// SgidOutlivesKill reports whether inode.Attr.Kill leaves sgid on a file. Linux clears that bit, too, unless
+// MayKeepSgid.
 func SgidOutlivesKill(n *inode.Attr) bool {
 	return n.Kind == inode.File && n.Mode&(setGID|groupExec) == setGID
 }
 
-// mayChmod checks a change of mode. Who may write takes suid and sgid away by it.
+// mayChmod checks a change of mode. A non-owner with write permission may only clear suid and sgid, as a write does.
 func (a *Actor) mayChmod(n *Inode, sets uint32, to *inode.Attr) bool {
 	mode, gid := to.Mode&0o7777, n.Gid
 	if !a.Owns(&n.Attr) {
@@ -161,7 +165,7 @@ func (a *Actor) mayChmod(n *Inode, sets uint32, to *inode.Attr) bool {
 	return n.Kind == inode.Dir || mode&^n.Mode&setGID == 0 || a.MayKeepSgid(gid)
 }
 
-// SeesXattr says whether the actor may learn that an inode has an extended attribute.
+// SeesXattr reports whether the actor may learn that an inode has the extended attribute name.
 func (a *Actor) SeesXattr(name string) bool {
 	return !strings.HasPrefix(name, "trusted.") || a.Capable(CapSysAdmin)
 }
@@ -177,12 +181,13 @@ func (a *Actor) MayGetXattr(n *Inode, name string) error {
 	return nil
 }
 
-// MaySetXattr checks that an extended attribute can be set, or removed. Who may write takes file capabilities away.
+// MaySetXattr checks that an extended attribute can be set, or removed. Write permission is enough to remove file
+// capabilities, as a write does.
 func (a *Actor) MaySetXattr(n *Inode, name string, remove bool) error {
 	user := strings.HasPrefix(name, "user.")
 	switch {
 	case inode.IsACL(name) && a.Owns(&n.Attr),
-		!user && !inode.IsACL(name) && a.MayCopyXattr(&n.Attr, n.ACL, name), // by a capability
+		!user && !inode.IsACL(name) && a.MayCopyXattr(&n.Attr, n.ACL, name), // by a Linux capability
 		name == inode.XattrCaps && remove && (a.Owns(&n.Attr) || a.Permits(n, inode.MayWrite)):
 		return nil
 	case !user, n.Kind == inode.Dir && n.Mode&sticky != 0 && !a.Owns(&n.Attr):

@@ -9,14 +9,14 @@ import (
 // NoOwner is a number that no user or group has.
 const NoOwner = 1<<32 - 1
 
-// Namer names inodes.
+// Namer finds the paths of inodes.
 type Namer interface {
 	// PathOf returns the absolute path of an inode's first name; "" if it has none.
 	PathOf(ino inode.Ino) string
 }
 
 // Inspect checks that the caller may learn where an inode's data lies, or how much is below it: the caller could open
-// it, or owns it and could change its mode. An inode that does not exist passes, so that the request reports that.
+// it, or owns it and could change its mode. A missing inode passes, so that the request itself reports the error.
 func (c *Caller) Inspect(ino inode.Ino) error {
 	if a, _, ok := c.Tree.Permissions(ino); !ok || c.Owns(&a) {
 		return nil
@@ -30,7 +30,7 @@ func (c *Caller) Paths(names Namer, ino inode.Ino, limit int) (paths []string) {
 	if a, _, _ := c.Tree.Permissions(ino); ino == c.Top() && a.Kind == inode.Dir {
 		return []string{names.PathOf(ino)}
 	}
-	all := c.Top() == inode.Root && c.Capable(CapDACOverride) // the trash, too
+	all := c.Top() == inode.Root && c.Capable(CapDACOverride) // includes paths in the trash
 	c.Tree.Names(ino, func(dir inode.Ino, name string) {
 		if len(paths) < limit && (all || c.Enter(dir) == nil && c.List(dir) == nil) {
 			if path := names.PathOf(dir); path != "" {
@@ -41,7 +41,7 @@ func (c *Caller) Paths(names Namer, ino inode.Ino, limit int) (paths []string) {
 	return paths
 }
 
-// Show turns an absolute path into the one that the caller is given: it begins at the fence, and is "" outside.
+// Show turns an absolute path into the one that the caller may see: relative to Fence, and "" outside it.
 func (c *Caller) Show(names Namer, path string) string {
 	if c.Fence == 0 {
 		return path

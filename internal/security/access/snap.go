@@ -7,14 +7,15 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// nearEntrances is how many of the ways into a snapshot are tried beside the outermost. Each takes a walk up the tree.
+// nearEntrances is how many ancestors' .snapshot directories are tried as ways into a snapshot, besides the outermost.
+// Each takes a walk up the tree.
 const nearEntrances = 32
 
 // Sees reports whether the mount's credential covers a snapshot.
 func (c *Caller) Sees(id inode.SnapID) bool { return c.Hides == nil || !c.Hides(id) }
 
-// enterSnap is Enter for a directory in a snapshot. Its own .snapshot leads to it, and that of each directory above:
-// today's rights count on the way there, and those of the snapshot from there on.
+// enterSnap is Enter for a directory in a snapshot, which can be reached through its own .snapshot or that of any
+// directory above. Current permissions apply up to the .snapshot, and those in the snapshot below it.
 func (c *Caller) enterSnap(dir inode.Ino) error {
 	var result, inside error = status.NotFound, nil
 	for depth := 0; dir.Snap() != 0 && result != nil; depth++ {
@@ -39,7 +40,8 @@ func (c *Caller) enterSnapDir(dir inode.Ino) error {
 	return c.Enter(living.SnapDir())
 }
 
-// better chooses between the refusal on one way to an inode and the result of another.
+// better combines the refusal on one path to an inode with the result of another path, which wins unless it is
+// NotFound.
 func better(refusal, other error) error {
 	if other == status.NotFound {
 		return refusal

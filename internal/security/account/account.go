@@ -24,7 +24,7 @@ import (
 const (
 	defaultTimeout = 10 * time.Second // for each getent, which waits for a directory server
 	keysPerProcess = 500
-	exitNotFound   = 2 // of getent: it has printed the other keys' entries
+	exitNotFound   = 2 // getent's exit status if a key is unknown; it still prints the others
 )
 
 // ErrUnknown is the error for a name that the host does not know.
@@ -37,7 +37,7 @@ type Entry struct {
 	GID  uint32 // of a user: the primary group
 }
 
-// Database is the host's users or its groups. It caches the names of numbers for ever, and that a number has none.
+// Database is the host's users or its groups. It caches the name of each ID forever, and also that an ID has none.
 type Database struct {
 	name    string // for getent
 	noun    string // for messages
@@ -46,7 +46,7 @@ type Database struct {
 	timeout time.Duration
 
 	mu     sync.Mutex
-	names  map[uint32]string // "": it has none
+	names  map[uint32]string // "": the ID has no name
 	failed bool              // getent did not answer: listings do not wait for it again
 }
 
@@ -92,7 +92,7 @@ func (d *Database) Lookup(name string) (Entry, error) {
 		return e, nil
 	}
 	var found []Entry
-	if name != "" && name[0] != '-' { // which getent would take for an option
+	if name != "" && name[0] != '-' { // getent would take a leading - for an option
 		var err error
 		if found, err = d.getent([]string{name}); err != nil {
 			return Entry{}, fmt.Errorf("%s %q: %w", d.noun, name, err)
@@ -104,8 +104,8 @@ func (d *Database) Lookup(name string) (Entry, error) {
 	return found[0], nil
 }
 
-// ID reads a name or a number as people type it. A number needs no entry; a local name that is one is meant, as for
-// chown(1).
+// ID parses a name or a number as people type it. A number needs no entry. As for chown(1), a local name that looks
+// like a number takes precedence.
 func (d *Database) ID(text string) (uint32, error) {
 	text = strings.TrimSpace(text)
 	if id, err := strconv.ParseUint(text, 10, 32); !errors.Is(err, strconv.ErrSyntax) {
@@ -144,7 +144,7 @@ func (d *Database) Prefetch(ids []uint32) {
 	d.fetch(ids)
 }
 
-// fetch puts numbers into the cache. mu is held.
+// fetch looks up the names of ids, and caches them. mu is held.
 func (d *Database) fetch(ids []uint32) {
 	missing := map[string]bool{}
 	for _, id := range ids {
@@ -172,7 +172,8 @@ func (d *Database) fetch(ids []uint32) {
 
 func decimal(id uint32) string { return strconv.FormatUint(uint64(id), 10) }
 
-// getent gives the entries of those keys that have one. A host without the program has no other sources than its files.
+// getent runs getent(1), and returns the entries of those keys that have one. If the program is missing it returns
+// none: the host then has no other sources than its files.
 func (d *Database) getent(keys []string) ([]Entry, error) {
 	program, err := exec.LookPath("getent")
 	if err != nil { // cron and mount(8) may leave no PATH

@@ -32,7 +32,7 @@ func NewCache(open func() *Database) *Cache {
 	return &Cache{open: open, names: map[uint32]cached{}, wanted: map[uint32]bool{}}
 }
 
-// Name is the name of a number, at once; "": it has none, or that is not known yet.
+// Name returns the cached name of an ID without waiting; "": it has none, or the name is not known yet.
 func (c *Cache) Name(id uint32) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,7 +51,7 @@ func (c *Cache) Name(id uint32) string {
 	return e.name
 }
 
-// fetch looks up what is wanted, until nothing is.
+// fetch looks up the IDs in c.wanted, until none are left.
 func (c *Cache) fetch() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,14 +8,15 @@ import (
 	"slices"
 )
 
-// Limits of a chain: the certificates, oldest first, in each of which the servers' key of its time signs the next one.
+// Limits of a chain of certificates. A chain lists the changes of the servers' key, oldest first: in each certificate
+// one key signs its successor.
 const (
 	MaxChain       = 64
 	MaxCertificate = 1024 // bytes
 )
 
-// Certify returns an X.509 certificate in which k signs a key: its own for TLS, or its successor's for the chain.
-// Nothing else in it counts.
+// Certify returns an X.509 certificate in which k signs key: k's own for TLS, or its successor's for the chain. Only
+// the key and the signature matter.
 func (k PrivateKey) Certify(key PublicKey) []byte {
 	blank := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	blank.Subject.CommonName = "varve"

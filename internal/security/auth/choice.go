@@ -14,18 +14,18 @@ const (
 	maxText    = 4096
 )
 
-// KeyChoice is what a leader has decided about cluster keys, which it names by their pins. It is zero in a cluster
-// whose key was never changed.
+// KeyChoice is a leader's decision about cluster keys, which it names by their pins (see ServerKey). It is zero in a
+// cluster whose key was never changed.
 type KeyChoice struct {
-	Epoch, Serial uint64 // of the leader, and within its term; both are 0 in what a master has from its changelog
+	Epoch, Serial uint64 // the leader's epoch, and a count within it; 0 if read from the changelog
 
-	Use     PublicKey   // signs and seals
-	Next    PublicKey   // that a change under way leads to; zero: there is none
-	Leaked  bool        // holders of credentials take these two from their files only
-	Retired []PublicKey // open nothing any more; oldest first
+	Use     PublicKey   // the key that signs and seals
+	Next    PublicKey   // the target of a key change in progress; zero: there is none
+	Leaked  bool        // holders of credentials accept Use and Next only from their own files
+	Retired []PublicKey // keys that are no longer accepted; oldest first
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the choice.
 func (k *KeyChoice) Fields(c *codec.Codec) {
 	c.U64(&k.Epoch)
 	c.U64(&k.Serial)
@@ -35,7 +35,7 @@ func (k *KeyChoice) Fields(c *codec.Codec) {
 	PinsFields(c, &k.Retired, MaxRetired)
 }
 
-// Same reports whether two choices decide the same, whoever has made them.
+// Same reports whether two choices are equal apart from Epoch and Serial.
 func (k *KeyChoice) Same(other *KeyChoice) bool {
 	return k.Use == other.Use && k.Next == other.Next && k.Leaked == other.Leaked &&
 		slices.Equal(k.Retired, other.Retired)
@@ -50,7 +50,7 @@ type KeyFiles struct {
 	Name    string    // of the first file; empty: the process was given its key, and reads no file
 	Key     PublicKey // in the first file; zero: none
 	NewKey  PublicKey // in the second one; zero: none
-	Trouble string    // why a file that is there has no key
+	Trouble string    // why an existing file yields no key
 }
 
 // Has reports whether a key is in one of the files.
@@ -58,11 +58,11 @@ func (f *KeyFiles) Has(pin PublicKey) bool { return f.Key == pin || f.NewKey == 
 
 // KeyReport is what a process tells masters about its Keyring.
 type KeyReport struct {
-	Held  []PublicKey // that it accepts; the first is in use
+	Held  []PublicKey // the keys that the process accepts; the first is in use
 	Files KeyFiles
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the report.
 func (r *KeyReport) Fields(c *codec.Codec) {
 	PinsFields(c, &r.Held, MaxHeld)
 	c.Str(&r.Files.Name, maxText)

@@ -14,7 +14,7 @@ import (
 // maxName bounds the name of a credential.
 const maxName = 64
 
-// CheckName says why a credential cannot have a name.
+// CheckName returns an error if name is not valid for a credential.
 func CheckName(name string) error {
 	odd := func(r rune) bool {
 		return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-@", r)
@@ -26,12 +26,13 @@ func CheckName(name string) error {
 	return nil
 }
 
-// File is all that a client needs to join a cluster. It has no rule: that is the masters'.
+// File is a credential file: all that a client needs to join a cluster. The credential's Rule is not in it, but at the
+// masters.
 type File struct {
 	Name    string    // of the credential
-	Cluster string    // its identity
+	Cluster string    // the cluster's identity
 	Masters []string  // HOST:PORT
-	Pin     PublicKey // that servers have to prove
+	Pin     PublicKey // the public key that servers must prove they hold
 	Key     PrivateKey
 }
 
@@ -64,7 +65,7 @@ func ParseFile(text string) (*File, error) {
 	return fileOf(values)
 }
 
-// lineNames are those of a file's lines.
+// lineNames are the names of the lines that a credential file must have.
 var lineNames = []string{"name", "cluster", "masters", "pin", "key"}
 
 // UnknownLines returns the numbers of the lines whose names ParseFile passes over.

@@ -25,10 +25,10 @@ func NewClusterKey(secret []byte) *ClusterKey {
 // Secret is the cluster key itself; nil: only the pin is known. The caller must not change it.
 func (k *ClusterKey) Secret() []byte { return k.secret }
 
-// Identity is the ServerKey.
+// Identity returns the ServerKey that is derived from the cluster key.
 func (k *ClusterKey) Identity() *PrivateKey { return &k.identity }
 
-// Certificate is that of Identity, for TLS.
+// Certificate returns the self-signed TLS certificate of Identity.
 func (k *ClusterKey) Certificate() []byte { return k.certificate() }
 
 // String keeps the secret out of logs.
@@ -39,7 +39,7 @@ type Keys struct {
 	Held   []*ClusterKey // all are accepted; the first is in use
 	Files  KeyFiles
 	Choice KeyChoice
-	Chain  [][]byte // only a master has it; see MaxChain
+	Chain  [][]byte // certificates of key changes, only at a master; see MaxChain
 
 	outdated chan struct{}
 }
@@ -57,7 +57,7 @@ func find(list []*ClusterKey, pin PublicKey) *ClusterKey {
 	return nil
 }
 
-// Pins are those of Held.
+// Pins returns the public keys of Held.
 func (k *Keys) Pins() []PublicKey {
 	pins := make([]PublicKey, len(k.Held))
 	for i, key := range k.Held {
@@ -69,7 +69,7 @@ func (k *Keys) Pins() []PublicKey {
 // Report describes the keys to a master.
 func (k *Keys) Report() KeyReport { return KeyReport{Held: k.Pins(), Files: k.Files} }
 
-// Outdated is closed when the Keyring has other Keys.
+// Outdated returns a channel that is closed when the Keyring has replaced these Keys.
 func (k *Keys) Outdated() <-chan struct{} { return k.outdated }
 
 // Keyring has the cluster keys of one process, for handshakes, tokens, gossip and failure notices alike. There is one
@@ -83,7 +83,7 @@ type Keyring struct {
 
 	mu      sync.Mutex
 	filed   []*ClusterKey
-	retired []PublicKey // that it has held: no later choice brings them back
+	retired []PublicKey // once held, now retired: no later choice brings them back
 }
 
 // NewKeyring makes a Keyring of one cluster key.
@@ -92,7 +92,7 @@ func NewKeyring(secret []byte) *Keyring {
 	return LoadedKeyring(KeyFiles{Key: key.Pin}, key)
 }
 
-// KeyringOf is for configurations that have a ring or else one key.
+// KeyringOf returns ring or, if that is nil, a new Keyring with the cluster key secret.
 func KeyringOf(ring *Keyring, secret []byte) *Keyring {
 	if ring != nil {
 		return ring
@@ -113,10 +113,10 @@ func LoadedKeyring(files KeyFiles, keys ...*ClusterKey) *Keyring {
 	return r
 }
 
-// Now returns the keys as they are.
+// Now returns the current keys.
 func (r *Keyring) Now() *Keys { return r.now.Load() }
 
-// Load says what the files have now.
+// Load records the current contents of the key files.
 func (r *Keyring) Load(files KeyFiles, keys ...*ClusterKey) {
 	files.Name, files.Trouble = clip(files.Name), clip(files.Trouble)
 	r.change(func(k *Keys) { k.Files, r.filed = files, keys })
@@ -124,7 +124,8 @@ func (r *Keyring) Load(files KeyFiles, keys ...*ClusterKey) {
 
 func clip(text string) string { return text[:min(len(text), maxText)] }
 
-// Follow obeys a choice. Of one that is older than the last only the retired keys count.
+// Follow applies a leader's choice of keys. If the choice is older than the last one, only its retired keys are
+// applied.
 func (r *Keyring) Follow(choice KeyChoice) {
 	r.change(func(k *Keys) {
 		for _, key := range k.Held {
@@ -138,7 +139,7 @@ func (r *Keyring) Follow(choice KeyChoice) {
 	})
 }
 
-// Succeed takes a pin in place of all others, when a master has shown the chain that leads to it.
+// Succeed replaces all held keys by pin, after a master has shown a chain of certificates that leads to pin.
 func (r *Keyring) Succeed(pin PublicKey) {
 	r.change(func(k *Keys) {
 		if k.Find(pin) != nil || r.isRetired(pin, k) {

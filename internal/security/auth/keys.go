@@ -12,19 +12,20 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// PublicKey is the public half of an Ed25519 key: that of a credential, or the pin.
+// PublicKey is the public half of an Ed25519 key: that of a credential, or a pin, which identifies a cluster key (see
+// ServerKey).
 type PublicKey [ed25519.PublicKeySize]byte
 
 // String returns 64 hex digits.
 func (k PublicKey) String() string { return hex.EncodeToString(k[:]) }
 
-// Fingerprint names a key to people: the first digits of String. That of a cluster key is its pin's.
+// Fingerprint returns the first digits of String, to name a key to people. A cluster key is named by its pin's.
 func (k PublicKey) Fingerprint() string { return hex.EncodeToString(k[:6]) }
 
 // IsZero reports whether k stands for no key.
 func (k PublicKey) IsZero() bool { return k == PublicKey{} }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the key.
 func (k *PublicKey) Fields(c *codec.Codec) {
 	for i := range k {
 		c.U8(&k[i])

@@ -10,10 +10,10 @@ import (
 // Limits are what a line of the exports forbids beyond the rest of a Rule.
 type Limits struct {
 	Disabled Operations `json:"disabled"`
-	Umask    uint32     `json:"umask"`    // is added to that of every process
-	MinGoal  uint8      `json:"min_goal"` // that may be set
+	Umask    uint32     `json:"umask"`    // added to the umask of every process
+	MinGoal  uint8      `json:"min_goal"` // the lowest goal that may be set
 	MaxGoal  uint8      `json:"max_goal"`
-	MinTrash uint32     `json:"min_trash_time"` // seconds that may be set
+	MinTrash uint32     `json:"min_trash_time"` // the shortest trash time that may be set, in seconds
 	MaxTrash uint32     `json:"max_trash_time"`
 	Meta     bool       `json:"meta"` // the mount gets nothing but the removed files: mfsmount -m
 }
@@ -21,7 +21,7 @@ type Limits struct {
 // NoLimits forbids nothing.
 var NoLimits = Limits{MinGoal: 1, MaxGoal: 9, MaxTrash: math.MaxUint32}
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the limits.
 func (l *Limits) Fields(c *codec.Codec) {
 	codec.Uint(c, &l.Disabled)
 	c.U32(&l.Umask)
@@ -32,7 +32,7 @@ func (l *Limits) Fields(c *codec.Codec) {
 	c.Bool(&l.Meta)
 }
 
-// and forbids what either forbids. Both may be nil.
+// and returns limits that forbid what l or o forbids. Both may be nil.
 func (l *Limits) and(o *Limits) *Limits {
 	switch {
 	case l == nil:
@@ -60,7 +60,8 @@ func (r *Rule) Umask() uint32 {
 	return r.Limits.Umask
 }
 
-// Operations is a set of what disable= of an export names. The bits are those that mfscli shows, and are on disk.
+// Operations is a set of the operations that an export's option disable= can name. The bits are those that mfscli
+// shows, and are on disk.
 type Operations uint32
 
 // The operations.
@@ -81,7 +82,7 @@ const (
 	Readdir
 	Read
 	Write
-	Truncate  // to a size that is not greater
+	Truncate  // to a smaller size
 	Setlength // to a greater size
 	Appendchunks
 	Snapshot

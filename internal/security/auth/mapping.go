@@ -1,7 +1,7 @@
 package auth
 
-// Map says whom a process counts as. A user who is mapped has no other groups. Where root is mapped, so is group 0 of
-// other users, as NFS does it. A nil rule maps nobody.
+// Map returns the user and group that a process counts as under the rule. A mapped user has no other groups. If root is
+// mapped, so is group 0 of other users, as in NFS. A nil rule maps no user.
 func (r *Rule) Map(uid, gid uint32) (as User, mapped bool) {
 	switch {
 	case r == nil:
@@ -15,7 +15,8 @@ func (r *Rule) Map(uid, gid uint32) (as User, mapped bool) {
 	return User{uid, gid}, false
 }
 
-// Remap is Map for a user who may have been mapped already: where root and the others count as two users, each stays.
+// Remap is Map for a user who may have been mapped already. If the rule has both MapRoot and MapAll, these two users
+// map to themselves.
 func (r *Rule) Remap(uid, gid uint32) (as User, mapped bool) {
 	if r != nil && r.MapRoot != nil && r.MapAll != nil {
 		for _, u := range []User{*r.MapRoot, *r.MapAll} {
@@ -27,12 +28,12 @@ func (r *Rule) Remap(uid, gid uint32) (as User, mapped bool) {
 	return r.Map(uid, gid)
 }
 
-// Bound is the most that processes can do under the rule, for those who do not know the caller. False: all that root
-// can, or the rule is nil.
+// Bound returns an Actor with all permissions that any process can have under the rule, for checks that do not know the
+// calling process. It returns false if the rule is nil, or allows all that root can do.
 func (r *Rule) Bound() (Actor, bool) {
 	root, mapped := r.Map(0, 0)
 	a := Actor{User: root, Bound: true, Anybody: mapped && (r.MapAll == nil || *r.MapAll != root)}
-	if mapped && r.MapAll != nil { // there may be two users, for whom "anybody" stands
+	if mapped && r.MapAll != nil { // there may be two mapped users, for whom Anybody stands
 		if r.MapAll.Gid == 0 {
 			a.Gid = 0
 		}
@@ -41,8 +42,8 @@ func (r *Rule) Bound() (Actor, bool) {
 	return a, root.Uid != 0
 }
 
-// Towards is the rule by which a mount goes while next is about to take r's place: what it does by that, the master
-// takes under r.
+// Towards returns the rule that a mount follows while next is about to replace r. The master accepts under r all that
+// the mount does under the result.
 func (r *Rule) Towards(next *Rule) *Rule {
 	between := *r
 	between.ReadOnly, between.Limits = r.ReadOnly || next.ReadOnly, r.Limits.and(next.Limits)
@@ -57,7 +58,8 @@ func (r *Rule) Towards(next *Rule) *Rule {
 	return &between
 }
 
-// Actor is whom a rule has requests judged for: one mapped user, or its Bound. Package access decides what he may do.
+// Actor is the identity for which a rule's requests are checked: one mapped user, or the result of Rule.Bound. Package
+// access decides what it may do.
 type Actor struct {
 	User
 	Bound, Anybody bool // as in access.Actor

@@ -8,7 +8,7 @@ type Rates struct {
 	Ops         uint64 // requests for names and attributes at the master
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the rates.
 func (r *Rates) Fields(c *codec.Codec) {
 	c.U64(&r.Read)
 	c.U64(&r.Write)

@@ -15,22 +15,23 @@ const MaxNetworks = 64
 
 // Rule is what the holder of a credential may do. A rule that is shared is immutable: a change makes another.
 type Rule struct {
-	Root        inode.Ino // the directory outside of which nothing is to be had
+	Root        inode.Ino // the holder can reach nothing outside this directory
 	ReadOnly    bool
 	Admin       bool      // root on the mount may set quotas and protecting flags
 	EncryptData bool      // connections to chunkservers are encrypted, too
-	MapRoot     *User     // whom root counts as; nil: root
-	MapAll      *User     // whom everybody counts as, but root if there is MapRoot; nil: themselves
+	MapRoot     *User     // the user that root is mapped to; nil: root is not mapped
+	MapAll      *User     // the user that all are mapped to, except root if MapRoot is set; nil: no mapping
 	Limits      *Limits   // nil: none
 	From        []Network // from where mounts may come; none: from anywhere
 	Expires     int64     // nanoseconds since 1970; 0: never
 	Generation  uint32    // counts the changes of the credential's rule
 
-	// Mirror: it reaches only the snapshots of Root, and keeps some of its own. It is ReadOnly, and not Admin.
+	// Mirror limits the holder to the snapshots of Root, and lets it keep some of its own. It implies ReadOnly and
+	// excludes Admin.
 	Mirror bool
 }
 
-// Fields encodes and decodes. The layout is in the changelog and in images, too.
+// Fields encodes or decodes the rule. The layout is in the changelog and in images, too.
 func (r *Rule) Fields(c *codec.Codec) {
 	codec.Uint(c, &r.Root)
 	c.Bool(&r.ReadOnly)
@@ -44,7 +45,8 @@ func (r *Rule) Fields(c *codec.Codec) {
 	c.U32(&r.Generation)
 }
 
-// roleFields has Admin and Mirror in the byte that was Admin's, so that earlier versions refuse a mirror's rule.
+// roleFields encodes or decodes Admin and Mirror in the one byte that was Admin's, so that earlier versions refuse a
+// mirror's rule.
 func (r *Rule) roleFields(c *codec.Codec) {
 	const admin, mirror = 1, 2
 	var role uint8
@@ -76,7 +78,7 @@ type User struct {
 	Gid uint32 `json:"gid"`
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the user.
 func (u *User) Fields(c *codec.Codec) {
 	c.U32(&u.Uid)
 	c.U32(&u.Gid)
@@ -84,15 +86,15 @@ func (u *User) Fields(c *codec.Codec) {
 
 func (u User) String() string { return fmt.Sprintf("%d:%d", u.Uid, u.Gid) }
 
-// Network is a range of addresses. One of IPv4 is kept as its mapping into IPv6.
+// Network is a range of addresses. An IPv4 network is stored as IPv4-mapped IPv6.
 type Network struct {
 	Addr [16]byte
-	Bits uint8 // of Addr that count
+	Bits uint8 // the prefix length within Addr
 }
 
 const (
 	networkSize = 16 + 1
-	mappedBits  = 96 // before an address of IPv4 in its mapping
+	mappedBits  = 96 // the prefix length of IPv4-mapped addresses
 )
 
 // ParseNetwork reads an address, alone or with the length of a prefix.
@@ -113,7 +115,7 @@ func ParseNetwork(text string) (Network, error) {
 	return n, nil
 }
 
-// Prefix is the same range. It is invalid, and contains nothing, if n has too many bits.
+// Prefix returns n as a netip.Prefix. The result is invalid, and contains nothing, if n has too many bits.
 func (n Network) Prefix() netip.Prefix {
 	addr := netip.AddrFrom16(n.Addr)
 	if addr.Is4In6() && n.Bits >= mappedBits {
@@ -124,7 +126,7 @@ func (n Network) Prefix() netip.Prefix {
 
 func (n Network) String() string { return n.Prefix().String() }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the network.
 func (n *Network) Fields(c *codec.Codec) {
 	for i := range n.Addr {
 		c.U8(&n.Addr[i])

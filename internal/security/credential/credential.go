@@ -15,7 +15,7 @@ import (
 
 var recent bounded.Recent[string]
 
-// readText returns what a file had before, while it hangs.
+// readText reads a file. If the read hangs, it returns the file's last known contents.
 func readText(name string) (string, error) {
 	return recent.Read(name, func() (string, error) { return conf.ReadText(name) })
 }
@@ -60,7 +60,7 @@ type Source struct {
 
 	mu        sync.Mutex
 	last      *auth.File
-	complaint string // that was logged last
+	complaint string // the error that was logged last
 }
 
 // Open reads a credential file for the first time.
@@ -79,7 +79,7 @@ func Open(name string, log *slog.Logger) (*Source, error) {
 	return &Source{name: name, log: log, last: f}, nil
 }
 
-// Last is what was read last. The caller must not change it.
+// Last returns the credential that was last read successfully. The caller must not change it.
 func (s *Source) Last() *auth.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,25 +11,25 @@ import (
 	"github.com/varvefs/varve/codec"
 )
 
-// Address is one of IPv6, or of IPv4 in its mapping into that.
+// Address is an IPv6 address, or an IPv4 address mapped into IPv6.
 type Address [16]byte
 
-// AddressOf converts an address.
+// AddressOf converts a netip.Addr to an Address.
 func AddressOf(a netip.Addr) Address { return a.As16() }
 
-// Addr converts it back.
+// Addr returns a as a netip.Addr, with IPv4 unmapped.
 func (a Address) Addr() netip.Addr { return netip.AddrFrom16(a).Unmap() }
 
 func (a Address) String() string { return a.Addr().String() }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the address.
 func (a *Address) Fields(c *codec.Codec) {
 	for i := range a {
 		c.U8(&a[i])
 	}
 }
 
-// mappedBits come before an address of IPv4 in its mapping.
+// mappedBits is the prefix length of IPv4-mapped addresses.
 const mappedBits = 96
 
 // Range has the addresses from First to Last.
@@ -38,7 +38,7 @@ type Range struct{ First, Last Address }
 // Everywhere has all addresses.
 var Everywhere = masked(Address{}, Address{})
 
-// allIPv4 has those of IPv4.
+// allIPv4 is the range of all IPv4 addresses.
 var allIPv4 = masked(AddressOf(netip.IPv4Unspecified()), maskOf(mappedBits))
 
 func maskOf(bits int) (mask Address) {
@@ -60,19 +60,20 @@ func (r Range) Contains(a Address) bool {
 	return r.First.atMost(&a) && a.atMost(&r.Last)
 }
 
-// atMost compares by words: a load of exports asks each line for each enrolled key.
+// atMost reports whether a <= b. It compares 64-bit words for speed: loading exports checks each line for each enrolled
+// key.
 func (a *Address) atMost(b *Address) bool {
 	x, y := binary.BigEndian.Uint64(a[:]), binary.BigEndian.Uint64(b[:])
 	return x < y || x == y && binary.BigEndian.Uint64(a[8:]) <= binary.BigEndian.Uint64(b[8:])
 }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the range.
 func (r *Range) Fields(c *codec.Codec) {
 	r.First.Fields(c)
 	r.Last.Fields(c)
 }
 
-// String is the shortest form that a file can have.
+// String returns the shortest form of the range in an exports file.
 func (r Range) String() string {
 	switch {
 	case r == Everywhere:
@@ -89,8 +90,9 @@ func (r Range) String() string {
 	return r.First.String() + "-" + r.Last.String()
 }
 
-// checkMask looks at a network that parseRange has read as r. A mask with gaps admits all from the lowest address
-// that it matches to the highest, as in MooseFS. That is an error if these differ in their first number.
+// checkMask checks the mask of a network that parseRange has read as r. A mask with gaps admits all from the lowest
+// address that it matches to the highest, as in MooseFS. That is an error if these differ in their first byte, and else
+// a warning.
 func checkMask(text string, r Range) (warning string, err error) {
 	base, _, isNetwork := strings.Cut(text, "/")
 	a, _ := ParseAddress(base)
@@ -110,7 +112,7 @@ func checkMask(text string, r Range) (warning string, err error) {
 // MarshalText is String.
 func (r Range) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
-// UnmarshalText reads what a file has.
+// UnmarshalText parses a range as an exports file writes it.
 func (r *Range) UnmarshalText(text []byte) (err error) {
 	*r, err = parseRange(string(text))
 	return err
@@ -152,7 +154,7 @@ func parseRange(text string) (Range, error) {
 	return masked(a, mask), nil
 }
 
-// ParseAddress reads one address. Zeros before the numbers of IPv4 mean nothing.
+// ParseAddress parses one address. Leading zeros in the numbers of an IPv4 address are ignored.
 func ParseAddress(text string) (Address, error) {
 	if strings.Contains(text, ":") {
 		a, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))

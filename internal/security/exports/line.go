@@ -30,20 +30,20 @@ type Line struct {
 	From      Range  `json:"addresses"`
 	Path      string `json:"path"` // absolute and clean, or MetaPath
 	AllDirs   bool   `json:"alldirs"`
-	DynamicIP bool   `json:"dynamic_ip"` // a mount that is in may go on from any address
+	DynamicIP bool   `json:"dynamic_ip"` // an admitted mount may reconnect from any address
 	// Password shows in JSON only as whether there is one.
 	Password Verifier    `json:"password"`
 	ReadOnly bool        `json:"read_only"`
 	Admin    bool        `json:"admin"`
-	Root     auth.User   `json:"map_root"`          // whom root counts as
-	Others   *auth.User  `json:"map_all,omitempty"` // whom all others count as; nil: themselves
+	Root     auth.User   `json:"map_root"`          // the user that root is mapped to
+	Others   *auth.User  `json:"map_all,omitempty"` // the user that all others are mapped to; nil: no mapping
 	Limits   auth.Limits `json:"limits"`
 }
 
 // lineSize is the least that a line takes, encoded.
 const lineSize = 100
 
-// Fields encodes and decodes. The layout is in the changelog and in images.
+// Fields encodes or decodes the line. The layout is in the changelog and in images.
 func (l *Line) Fields(c *codec.Codec) {
 	c.U32(&l.Number)
 	l.From.Fields(c)
@@ -80,7 +80,7 @@ func (l *Line) Rule(root inode.Ino) auth.Rule {
 	return r
 }
 
-// Stays is from where a mount that has come in under the line may connect again.
+// Stays returns the addresses from which a mount that the line has admitted may reconnect.
 func (l *Line) Stays() Range {
 	if l.DynamicIP {
 		return Everywhere
@@ -88,7 +88,7 @@ func (l *Line) Stays() Range {
 	return l.From
 }
 
-// Options are those of the line as a file has them, but for the password itself.
+// Options returns the line's options as an exports file has them, without the value of the password.
 func (l *Line) Options() string {
 	words := []string{"rw"}
 	if l.ReadOnly {
@@ -117,10 +117,10 @@ func (l *Line) Options() string {
 
 func (l *Line) String() string { return fmt.Sprintf("%s %s %s", l.From, l.Path, l.Options()) }
 
-// Table has the lines of a file in their order. One that is shared is immutable.
+// Table is the lines of an exports file, in order. A Table that is shared is immutable.
 type Table []Line
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the table.
 func (t *Table) Fields(c *codec.Codec) {
 	codec.List(c, (*[]Line)(t), MaxLines, lineSize, func(c *codec.Codec, l *Line) { l.Fields(c) })
 }

@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Request is a mount that wants to come in.
+// Request is a mount's request to be admitted by an export.
 type Request struct {
 	Addr     Address
 	Path     string   // absolute and clean, or MetaPath
-	Password Verifier // that it has proven
+	Password Verifier // of the password that the mount has proven
 }
 
-// Fit says how far a line is from admitting a request. Each value is nearer than the one before.
+// Fit says how close a line of the exports comes to admitting a request. Higher values are closer.
 type Fit uint8
 
 // What keeps a line from admitting a request.
@@ -53,8 +53,8 @@ func below(path, top string) bool {
 	return ok && (top == "/" || strings.HasPrefix(rest, "/"))
 }
 
-// advantage says why a later line takes the place of one that is held; "": it does not. One advantage is enough,
-// whatever else is worse.
+// advantage returns why l replaces held, the best earlier line; "": it does not. One advantage is enough, whatever else
+// is worse.
 func (l *Line) advantage(held *Line) string {
 	switch {
 	case held.ReadOnly && !l.ReadOnly:
@@ -73,16 +73,16 @@ func (l *Line) advantage(held *Line) string {
 
 // Choice is the outcome of a request.
 type Choice struct {
-	Line    *Line // nil: it is refused
-	Nearest Fit   // of all lines
-	// Guessed: the request's password was compared with that of a line, and was that of none.
+	Line    *Line // nil: the request is refused
+	Nearest Fit   // the best fit among all lines
+	// Guessed says that the request's password was compared with that of at least one line, and matched none.
 	Guessed bool
 }
 
-// Choose finds the line under which a mount comes in.
+// Choose finds the line of the exports that admits a mount.
 func (t Table) Choose(r Request) Choice { return t.choose(&r, func(*Line, Fit, *Line) {}) }
 
-// choose shows each line to see, with the one that is held before it.
+// choose is Choose, and calls see for each line, with the best line before it as held.
 func (t Table) choose(r *Request, see func(l *Line, fit Fit, held *Line)) (c Choice) {
 	known := false
 	for i := range t {
@@ -99,7 +99,7 @@ func (t Table) choose(r *Request, see func(l *Line, fit Fit, held *Line)) (c Cho
 	return c
 }
 
-// Explain says in a sentence for each line that is for the request's address what it does to the choice.
+// Explain returns a sentence for each line that covers the request's address, saying how the line affects Choose.
 func (t Table) Explain(r Request) []string {
 	steps := []string{}
 	t.choose(&r, func(l *Line, fit Fit, held *Line) {

@@ -11,10 +11,10 @@ import (
 	"github.com/varvefs/varve/internal/security/auth"
 )
 
-// option is one that a line may have.
+// option describes one option of an export line.
 type option struct {
-	valued bool // it is NAME=VALUE
-	meta   bool // it counts for MetaPath, too
+	valued bool // the option is written NAME=VALUE
+	meta   bool // the option also applies to MetaPath
 	set    func(f *file, d *draft, value string) error
 }
 
@@ -34,7 +34,7 @@ func value[T any](parse func(string) (T, error), field func(*draft) *T) option {
 	}}
 }
 
-// ignored makes an option that has no meaning here.
+// ignored makes an option of MooseFS that Varve accepts with a warning, and ignores.
 func ignored(valued bool, warning string) option {
 	return option{valued: valued, meta: true, set: func(f *file, _ *draft, _ string) error {
 		f.warn(warning)
@@ -71,7 +71,7 @@ var options = map[string]option{
 	"ignoregid":         ignored(false, "ignoregid has no effect: all groups of a user always count"),
 }
 
-// options reads those of a line.
+// options parses the options of a line into d.
 func (f *file) options(d *draft, text string) error {
 	afterPassword := false
 	for word := range strings.SplitSeq(text, ",") {
@@ -201,7 +201,7 @@ var (
 		`^(?i)(?:([\d.]+)w *)?(?:([\d.]+)d *)?(?:([\d.]+)h *)?(?:([\d.]+)m *)?(?:([\d.]+)s)?$|^([\d.]+)$`)
 )
 
-// parseTime makes a parser of seconds, for which a number alone counts so many.
+// parseTime returns a parser of durations, in seconds. A number without a unit is multiplied by bare.
 func parseTime(bare uint32) func(string) (uint32, error) {
 	return func(text string) (uint32, error) {
 		wrong := errors.New("write a time as 2w, 1d12h or 30m, with the greater units first")

@@ -13,15 +13,15 @@ import (
 	"github.com/varvefs/varve/internal/security/auth"
 )
 
-// Parser reads files.
+// Parser parses exports files.
 type Parser struct {
 	// Owner finds USER or USER:GROUP, by names or by numbers.
 	Owner func(text string) (auth.User, error)
-	// Verifier gives that of a password.
+	// Verifier derives the Verifier of a password.
 	Verifier func(Password) Verifier
 }
 
-// Wrong is a line that cannot be read.
+// Wrong is the error for a line that cannot be parsed.
 type Wrong struct {
 	Line  int
 	Cause error
@@ -29,9 +29,9 @@ type Wrong struct {
 
 func (w *Wrong) Error() string { return fmt.Sprintf("line %d: %v", w.Line, w.Cause) }
 
-// Parse reads the text of an mfsexports.cfg. Its error joins a Wrong for each line that is; neither that nor the
-// warnings quote a password. Where MooseFS would pass over an option that it does not know, the line is wrong: a
-// misspelt password= or disable= would leave the door open.
+// Parse reads the text of an mfsexports.cfg. Its error joins a Wrong for each bad line; neither errors nor warnings
+// quote a password. An unknown option is an error, though MooseFS ignores it: a misspelt password= or disable= would
+// leave the export open.
 func (p Parser) Parse(text string) (t Table, warnings []string, err error) {
 	f := &file{Parser: p, defaults: draft{Line: Line{ReadOnly: true, Root: nobody, Limits: auth.NoLimits}}}
 	var wrong []error
@@ -55,10 +55,10 @@ func (p Parser) Parse(text string) (t Table, warnings []string, err error) {
 	return f.table, warnings, nil
 }
 
-// nobody is whom root counts as if a line does not say.
+// nobody is the user that root is mapped to if a line does not say.
 var nobody = auth.User{Uid: 999, Gid: 999}
 
-// file is a Parser at work.
+// file is the state of one call of Parse.
 type file struct {
 	Parser
 	number   int   // of the line that is read
@@ -70,10 +70,10 @@ type file struct {
 // draft is a line whose options are being read.
 type draft struct {
 	Line
-	rootNamed bool // by maproot; else mapall counts for root, too
+	rootNamed bool // the line has maproot; else mapall applies to root, too
 }
 
-// warning is said once for all its lines.
+// warning is one text with all lines to which it applies.
 type warning struct {
 	text  string
 	lines []string
@@ -120,7 +120,7 @@ func (f *file) line(text string) (err error) {
 		f.defaults = d
 		return err
 	}
-	if strings.ContainsAny(address, "=,") || text == "" { // it may be the rest of the line before, with a password
+	if strings.ContainsAny(address, "=,") || text == "" { // perhaps a wrapped password, so do not quote it
 		return errors.New("a line is ADDRESS PATH [OPTION,...]")
 	}
 	if d.From, err = f.addresses(address); err != nil {
@@ -163,7 +163,7 @@ func parsePath(text string) (string, error) {
 	return path.Clean("/" + text), nil
 }
 
-// add completes a line.
+// add completes a line, appends it to the table, and warns if it is open to every host.
 func (f *file) add(d *draft) {
 	d.Number = uint32(f.number)
 	switch {

@@ -13,7 +13,8 @@ import (
 	"github.com/varvefs/varve/internal/security/auth"
 )
 
-// Password is the MD5 of one. Files and options of MooseFS may have only that, so it is the secret.
+// Password is the MD5 of a password. Files and options of MooseFS may have only the MD5, so the MD5 itself is the
+// secret.
 type Password [md5.Size]byte
 
 // PasswordOf is the Password that people type as text.
@@ -28,7 +29,7 @@ func ParseMD5(text string) (Password, error) {
 	return Password(b), nil
 }
 
-// rounds of PBKDF2 are what a guess costs somebody who has read a Verifier.
+// rounds is the number of PBKDF2 iterations, which sets the cost of guessing a password from its Verifier.
 const rounds = 100_000
 
 // Key derives the key that proves the password in one cluster. That takes some ten milliseconds.
@@ -40,23 +41,23 @@ func (p Password) Key(cluster string) auth.PrivateKey {
 	return auth.KeyFromSeed([ed25519.SeedSize]byte(seed))
 }
 
-// Verifier is the public half of the key of a password; zero: there is no password. Who has it cannot log in by it.
+// Verifier is the public half of the key of a password; zero: there is no password. Knowing it is not enough to log in.
 type Verifier auth.PublicKey
 
 // Set reports whether there is a password.
 func (v Verifier) Set() bool { return v != Verifier{} }
 
-// Fields encodes and decodes.
+// Fields encodes or decodes the verifier.
 func (v *Verifier) Fields(c *codec.Codec) { (*auth.PublicKey)(v).Fields(c) }
 
-// MarshalJSON says no more than Set.
+// MarshalJSON writes only whether there is a password.
 func (v Verifier) MarshalJSON() ([]byte, error) { return strconv.AppendBool(nil, v.Set()), nil }
 
-// UnmarshalJSON makes a verifier for which Set says the same, and that no password has.
+// UnmarshalJSON reads what MarshalJSON writes. For true it makes a verifier that is Set, and matches no password.
 func (v *Verifier) UnmarshalJSON(text []byte) error {
 	set, err := strconv.ParseBool(string(text))
 	if *v = (Verifier{}); set {
-		v[0] = 2 // is not on the curve
+		v[0] = 2 // not a point on the curve, so no key matches
 	}
 	return err
 }

@@ -25,7 +25,7 @@ import (
 // Size is the length of a cluster key in bytes; its file holds it in hexadecimal.
 const Size = 32
 
-// NewSuffix makes the name of the second file of that of the first.
+// NewSuffix is appended to a key file's name for the file that has the new key during a change of keys.
 const NewSuffix = ".new"
 
 // Every is how often files with keys are read again.
@@ -54,7 +54,7 @@ func Read(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster key: %w", err)
 	}
-	// It may have been wrapped, or copied with its quotation marks.
+	// The key may have been wrapped, or copied with quotation marks.
 	text = strings.Trim(strings.Join(strings.Fields(text), ""), `"'`)
 	key, err := hex.DecodeString(text)
 	if err != nil || len(key) != Size {
@@ -74,7 +74,7 @@ func oddOne(text string) string {
 	return fmt.Sprintf(", and %q is none", r)
 }
 
-// Open reads the file and the second one. One key is enough: a power cut may have torn the other's file.
+// Open reads the key file name and the one with NewSuffix. One key is enough: a power cut may have torn the other file.
 func Open(name string) (*auth.Keyring, error) {
 	if info, err := bounded.Call(func() (fs.FileInfo, error) { return os.Stat(name) }); err == nil && !info.Mode().IsRegular() { // a pipe can be read only once
 		key, err := Read(name)
@@ -101,8 +101,8 @@ type both struct {
 
 var recent bounded.Recent[both]
 
-// readBoth returns what the files have, and the first thing that is wrong with them. While they hang, it returns what
-// they had before.
+// readBoth returns the keys in a key file and in the one with NewSuffix, and the first error. If the reads hang, it
+// returns the last known result.
 func readBoth(name string) (auth.KeyFiles, []*auth.ClusterKey, error) {
 	b, _ := recent.Read(name, func() (b both, _ error) {
 		b.files, b.keys, b.err = readNow(name)
@@ -112,7 +112,7 @@ func readBoth(name string) (auth.KeyFiles, []*auth.ClusterKey, error) {
 }
 
 func readNow(name string) (files auth.KeyFiles, keys []*auth.ClusterKey, err error) {
-	second, secondErr := Read(name + NewSuffix) // first, or it would be missed while it is moved over the other
+	second, secondErr := Read(name + NewSuffix) // first, or a rename over the other file could hide the new key
 	first, err := Read(name)
 	files.Name = name
 	if err == nil {
@@ -144,7 +144,7 @@ func Reload(ring *auth.Keyring) {
 	ring.Load(files, keys...)
 }
 
-// flush syncs both files and their directory, as far as their file system does that.
+// flush syncs a key file, the one with NewSuffix and their directory. It ignores errors.
 func flush(name string) {
 	for _, name := range []string{name, name + NewSuffix, filepath.Dir(name)} {
 		if f, err := os.Open(name); err == nil {
@@ -153,7 +153,7 @@ func flush(name string) {
 	}
 }
 
-// Watch reloads a ring until ctx is over, and logs what becomes of it.
+// Watch reloads a ring periodically until ctx is done, and logs changes of its keys and errors of its files.
 func Watch(ctx context.Context, ring *auth.Keyring, log *slog.Logger) {
 	first := ring.Now()
 	if first.Files.Name == "" {

@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Enabled refuses if the rule, which may be nil, disables any of these operations.
+// Enabled returns an error if the rule, which may be nil, disables any of ops.
 func Enabled(r *auth.Rule, ops auth.Operations) error {
 	if !r.Disables(ops) {
 		return nil
@@ -23,7 +23,7 @@ var makes = map[inode.Kind]auth.Operations{
 	inode.Socket: auth.Mksock, inode.CharDev: auth.Mkdev, inode.BlockDev: auth.Mkdev,
 }
 
-// Operations are those that a request carries out, whatever the tree has.
+// Operations returns the operations that a request carries out whatever the state of the tree; see Effects.
 func Operations(req wire.Message) auth.Operations {
 	switch m := req.(type) {
 	case *wire.ReadDir:
@@ -46,12 +46,13 @@ func Operations(req wire.Message) auth.Operations {
 	case *wire.SetXattr:
 		return xattrChange(m.Name)
 	case *wire.RemoveXattr:
-		return opIf(m.Name != inode.XattrCaps, xattrChange(m.Name)) // a write takes those away
+		return opIf(m.Name != inode.XattrCaps, xattrChange(m.Name)) // any write may remove file capabilities
 	}
 	return 0
 }
 
-// Effects are the further operations that a request carries out in a tree, if the rule disables any of them.
+// Effects returns the operations of a request that depend on the state of the tree, such as the unlink by a rename. It
+// looks only if the rule disables any of them.
 func Effects(r *auth.Rule, t Tree, req wire.Message) auth.Operations {
 	switch m := req.(type) {
 	case *wire.Rename:
@@ -86,7 +87,8 @@ func opIf(on bool, op auth.Operations) auth.Operations {
 	return 0
 }
 
-// Request refuses what the limits of a rule forbid of a request, whatever the tree has. The rule has limits.
+// Request returns an error if the limits of a rule forbid a request whatever the state of the tree. r.Limits must not
+// be nil.
 func Request(r *auth.Rule, req wire.Message) error {
 	err := Enabled(r, Operations(req))
 	if m, ok := req.(*wire.SetAttr); ok {
@@ -100,7 +102,7 @@ func Request(r *auth.Rule, req wire.Message) error {
 	return err
 }
 
-// Change sets a value where the old one is from Least to Most; nil: any.
+// Change sets a value to To, but only where the old value is from Least to Most; a nil bound is no limit.
 type Change struct {
 	To          uint32
 	Least, Most *uint32

@@ -31,7 +31,7 @@ func (Empty) Permissions(inode.Ino) (inode.Attr, inode.ACL, bool) { return inode
 // Lookup finds nothing.
 func (Empty) Lookup(inode.Ino, string) (inode.Ino, bool) { return 0, false }
 
-// Judge judges for one actor in one tree.
+// Judge checks the permissions of one actor in one tree.
 type Judge struct {
 	access.Actor
 	Tree Tree
@@ -42,7 +42,8 @@ func For(who auth.Actor, t Tree) *Judge {
 	return &Judge{access.Actor{Cred: inode.Cred{Uid: who.Uid, Gid: who.Gid}, Bound: who.Bound, Anybody: who.Anybody}, t}
 }
 
-// Inode reads an inode. One that is not there is about to be made by this mount, or its request fails anyway.
+// Inode returns an inode's attributes and ACL. For a missing inode it returns Actor.Unborn: either this mount is about
+// to create the inode, or the request fails anyway.
 func (j *Judge) Inode(ino inode.Ino) *access.Inode {
 	n := j.Unborn()
 	if a, list, ok := j.Tree.Permissions(ino); ok {
@@ -51,8 +52,8 @@ func (j *Judge) Inode(ino inode.Ino) *access.Inode {
 	return &n
 }
 
-// Check returns nil, or the status.Code with which a request is refused. Of requests that it does not know it
-// refuses none.
+// Check returns nil, or the status.Code with which a request is refused. It allows all kinds of requests that it does
+// not know.
 func (j *Judge) Check(req wire.Message) error {
 	switch m := req.(type) {
 	case *wire.Lookup:
@@ -89,7 +90,7 @@ func (j *Judge) Check(req wire.Message) error {
 	return nil
 }
 
-// take checks that a name can lose its meaning, if it has one; across: its inode moves to another directory.
+// take checks that a name can be removed or replaced, if it exists. across: its inode moves to another directory.
 func (j *Judge) take(parent inode.Ino, name string, across bool) error {
 	dir := j.Inode(parent)
 	if err := j.MayAdd(dir); err != nil || !access.Sticky(&dir.Attr) && !across {

@@ -17,7 +17,7 @@ import (
 const (
 	window   = 1 << 20
 	maxPlain = 4 << 20
-	sample   = 8 << 10 // of a long text, so much of the middle is tried first
+	sample   = 8 << 10 // bytes from the middle of a long input that are compressed first, as a test
 	shortest = 256
 	maxCores = 16
 )
@@ -39,7 +39,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// Compress returns nil unless it saves an eighth.
+// Compress returns plain compressed, or nil if that saves less than an eighth.
 func Compress(plain []byte) []byte {
 	n := len(plain)
 	if n < shortest || n >= 8*sample && Compress(plain[n/2:][:sample]) == nil {
@@ -51,7 +51,8 @@ func Compress(plain []byte) []byte {
 	return nil
 }
 
-// Expand fills plain. It takes no further memory for what claims to be longer.
+// Expand decompresses packed, which must fill plain exactly. It allocates no more memory for input that claims to be
+// longer.
 func Expand(packed, plain []byte) error {
 	got, err := decoder().DecodeAll(packed, plain[:0:len(plain)])
 	if err != nil || len(got) != len(plain) {
@@ -61,7 +62,8 @@ func Expand(packed, plain []byte) error {
 	return nil
 }
 
-// Pack makes an extent without ID and Off. It may refer to plain.
+// Pack returns an extent with the bytes plain, compressed if that pays, and without ID and Off. The extent may alias
+// plain.
 func Pack(plain []byte) delta.Extent {
 	e := delta.Extent{Len: uint32(len(plain)), Encoding: delta.Zstd, Sum: chunk.Sum(plain), Bytes: Compress(plain)}
 	if e.Bytes == nil {
@@ -85,7 +87,8 @@ func Unpack(e *delta.Extent, buf []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// pooled is the capacity of a long Buffer. No other slice happens to have it: the allocator rounds to pages.
+// pooled is the capacity by which Recycle recognizes a pooled Buffer. No other slice has it by chance, since the
+// allocator rounds to pages.
 const pooled = delta.MaxExtent + 4<<10 + 1
 
 var buffers = sync.Pool{New: func() any { return new([pooled]byte) }}
@@ -98,7 +101,7 @@ func Buffer(n int) []byte {
 	return buffers.Get().(*[pooled]byte)[:n]
 }
 
-// Recycle takes bytes back that nobody uses any more, if they are a long Buffer. It need not be called.
+// Recycle returns b to the pool if it is a pooled Buffer. b must not be used afterwards. Calling Recycle is optional.
 func Recycle(b []byte) {
 	if cap(b) == pooled {
 		buffers.Put((*[pooled]byte)(b[:pooled]))
