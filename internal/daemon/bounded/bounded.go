@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Patience is how long a caller waits.
+// Patience is how long a caller waits for a local file.
 const Patience = 2 * time.Second
 
-// ErrHangs says that Patience is over.
+// ErrHangs is the error of a call that has not returned within Patience.
 var ErrHangs = fmt.Errorf("the local disk has not answered in %v", Patience)
 
 // Call returns what f returns, or ErrHangs.
@@ -49,8 +49,8 @@ type Recent[T any] struct {
 	stuck map[string]*call[T]
 }
 
-// Read returns what read returns, unless that hangs and has succeeded before: then it returns the earlier value. Until
-// the call that hangs has ended, it does so at once.
+// Read returns the result of read. If read hangs and has succeeded for name before, Read returns the earlier value:
+// after Patience, and at once for as long as that call hangs.
 func (r *Recent[T]) Read(name string, read func() (T, error)) (T, error) {
 	r.mu.Lock()
 	last, known := r.last[name]

@@ -18,7 +18,7 @@ import (
 // Failure is a check that fails.
 type Failure struct {
 	Kind  Kind
-	Disk  string // the path of a chunkserver's disk; "": it is about the whole daemon
+	Disk  string // the path of a chunkserver's disk; "": the failure concerns the whole daemon
 	Cause string
 	SSD   SSDState // of the check SSD, for the choice of a remedy
 }
@@ -26,8 +26,9 @@ type Failure struct {
 // maxCause bounds Failure.Cause, in characters.
 const maxCause = 250
 
-// Single attempts of some work fail in a sound cluster, as a copy does whose file was removed meanwhile. Such work counts
-// as failing after so many attempts, over so long a time, without a success; and no longer when attempts have ceased.
+// Single attempts of some work fail in a healthy cluster, such as the copy of a chunk whose file was removed meanwhile.
+// Such work counts as failing after more than tolerated attempts without a success, over at least toleratedFor, and
+// until no attempt has been made for ceasedAfter.
 const (
 	tolerated    = 4
 	toleratedFor = time.Minute
@@ -51,13 +52,13 @@ type Set struct {
 	streaks map[Kind]streak
 }
 
-// Report takes the outcome of an attempt.
+// Report records the outcome of one attempt at the work that kind checks.
 func (s *Set) Report(kind Kind, err error) {
 	if s == nil {
 		return
 	}
 	if err != nil && kind != Descriptors && strings.Contains(err.Error(), syscall.EMFILE.Error()) {
-		return // all work fails then, and one check names the cause
+		return // all work fails without descriptors; the check Descriptors reports that
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

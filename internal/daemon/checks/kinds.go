@@ -42,7 +42,7 @@ const (
 
 type check struct {
 	kind     Kind
-	tolerant bool   // see tolerated
+	tolerant bool   // single failures are ignored; see tolerated
 	text     string // follows the name of the daemon
 	remedy   string
 }
@@ -53,7 +53,7 @@ const (
 	seeLog  = "Its log has each failed order. The master goes on trying."
 )
 
-// all has causes before their consequences.
+// all lists the checks, causes before their consequences.
 var all = []check{
 	{kind: Memory, text: "is running out of memory",
 		remedy: "Give its host or cgroup more. A master needs memory for each file, also in the trash and in snapshots, " +
@@ -105,7 +105,7 @@ var all = []check{
 
 // Explain says what fails and why, in words that follow the name of the daemon, and what to do about it.
 func (f Failure) Explain() (text, remedy string) {
-	text, remedy = "fails the check "+string(f.Kind), "Its log says more." // of a later version
+	text, remedy = "fails the check "+string(f.Kind), "Its log says more." // a kind from a later version
 	for _, c := range all {
 		if c.kind == f.Kind {
 			text, remedy = c.text, c.remedy

@@ -32,8 +32,8 @@ func Poll(stop <-chan struct{}, look func()) {
 	}
 }
 
-// Process makes the checks of every daemon, and returns the bytes of memory that the process has, resident or swapped.
-// keys may be nil.
+// Process runs the checks that every daemon has, and returns the bytes of memory that the process uses, resident or
+// swapped. keys may be nil.
 func (s *Set) Process(keys *auth.Keyring) (used uint64) { return s.Master(keys, nil) }
 
 // Master is Process for a daemon whose metadata has a memory limit. metadata may be nil.
@@ -71,7 +71,7 @@ func SpareMemory() int64 {
 	return spare
 }
 
-// Voter makes the further checks of a master or metalogger, whose newest image in dir has so many bytes.
+// Voter checks that a master or metalogger has enough free space in dir. image is the size of its newest image.
 func (s *Set) Voter(dir string, image uint64) {
 	var fs unix.Statfs_t
 	if unix.Statfs(dir, &fs) == nil && fs.Blocks > 0 {
@@ -79,7 +79,7 @@ func (s *Set) Voter(dir string, image uint64) {
 	}
 }
 
-// Trouble is Report for a part that has its failure as a text; "": it has none.
+// Trouble is Report for a failure that is given as text; "" means success.
 func (s *Set) Trouble(kind Kind, text string) {
 	var err error
 	if text != "" {
@@ -102,7 +102,7 @@ func NoDescriptors() error {
 // Use is how much of a limit of memory is used, in bytes.
 type Use struct {
 	Used, Limit uint64
-	Text        string // says so
+	Text        string // describes the use, for the message of a failing check
 }
 
 // Short reports whether less than a fifth is free, or a quarter if memory was short before: the garbage collector's
@@ -111,7 +111,8 @@ func (u Use) Short(before bool) bool {
 	return u.Used > u.Limit/5*4 || before && u.Used > u.Limit/4*3
 }
 
-// spaceShort wants room for the next image, and a twentieth of the disk, up to 2 GiB, for the changelog.
+// spaceShort returns an error unless there is room for the next image, plus a twentieth of the disk, up to 2 GiB, for
+// the changelog.
 func spaceShort(dir string, free, total, image uint64) error {
 	want := image + min(total/20, 2<<30)
 	if free >= want {

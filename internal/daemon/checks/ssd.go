@@ -6,18 +6,18 @@ type SSDState string
 // The states.
 const (
 	SSDOK       SSDState = "ok"
-	SSDOpening  SSDState = "opening" // after a start, until it serves or has another state
+	SSDOpening  SSDState = "opening" // after a start, until the SSD serves or has another state
 	SSDUnused   SSDState = "unused"  // no disk of the server counts as a hard disk
 	SSDAbsent   SSDState = "absent"
-	SSDDeleted  SSDState = "deleted" // a file in use was, and is being replaced
+	SSDDeleted  SSDState = "deleted" // a file in use was deleted, and is being replaced
 	SSDReadOnly SSDState = "read-only"
 	SSDFull     SSDState = "full"
 	SSDSlow     SSDState = "slow"
-	SSDDamaged  SSDState = "damaged" // it has returned wrong bytes
+	SSDDamaged  SSDState = "damaged" // the SSD has returned wrong bytes
 	SSDFailed   SSDState = "failed"  // with an I/O error or a hang, or the path leads to something that is not ours to use
 )
 
-// SSDStates lists them.
+// SSDStates lists all values of SSDState.
 var SSDStates = []SSDState{
 	SSDOK, SSDOpening, SSDUnused, SSDAbsent, SSDDeleted, SSDReadOnly, SSDFull, SSDSlow, SSDDamaged, SSDFailed,
 }
@@ -30,7 +30,8 @@ const (
 	ssdRetried = " The chunkserver tries it again within 5 minutes, and at once after 'systemctl reload varve-chunkd'."
 )
 
-// ssdRemedies take the place of the remedy of the check SSD, which is for the chunkservers of 0.6.0.
+// ssdRemedies has the remedy for each faulty state. The general remedy of the check SSD is only for chunkservers of
+// 0.6.0.
 var ssdRemedies = map[SSDState]string{
 	SSDAbsent:   "Mount or attach it, or a new one; the chunkserver takes it by itself. Disks that serve are slower until then.",
 	SSDReadOnly: withoutSSD + "Make it writable for the chunkserver; the kernel's log says if an error has made it read-only." + ssdRetried,

@@ -52,7 +52,7 @@ func Explain(err error, dir string) error {
 	return err
 }
 
-// explain looks at path, which is dir or lies in it.
+// explain returns the cause and remedy for denied access to path, which is dir or lies in it; "": none is found.
 func explain(dir, path string, readOnly bool) string {
 	at, info := reachable(path)
 	m := mountOf(at)
@@ -83,7 +83,7 @@ func explain(dir, path string, readOnly bool) string {
 	return fmt.Sprintf("%s; if its disk is mounted, as root: chown -RH %s: %s", cause, quote(me), quote(dir)) + modeRemedy(st, at)
 }
 
-// modeRemedy is needed as well where the owner has too few rights.
+// modeRemedy returns a chmod command to append to the remedy, if even the owner has too few permissions; else "".
 func modeRemedy(st *syscall.Stat_t, path string) string {
 	need := uint32(0o600)
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
@@ -95,7 +95,7 @@ func modeRemedy(st *syscall.Stat_t, path string) string {
 	return " && chmod u+rwX " + quote(path)
 }
 
-// reachable is the last file on the way to path that this process can stat, behind symbolic links.
+// reachable returns path or its nearest ancestor that this process can stat, following symbolic links.
 func reachable(path string) (string, fs.FileInfo) {
 	const mostLinks = 40
 	for links := 0; ; {
@@ -123,7 +123,7 @@ func below(path, dir string) bool {
 
 var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-// quote is a word as a shell takes it.
+// quote quotes a word for the shell, if necessary.
 func quote(word string) string {
 	if plainWord.MatchString(word) {
 		return word

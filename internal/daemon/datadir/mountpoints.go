@@ -12,21 +12,20 @@ import (
 	"syscall"
 )
 
-// MountPoints is a directory with an empty file for each mount point below which a daemon has kept data; "": there is
-// none. It belongs on the system's disk. Since it may be absent itself, the lines of fstab count, too. The daemons of a
-// host can share it.
+// MountPoints is the path of a directory with an empty file for each mount point below which a daemon has kept data;
+// "": there is no such directory. It belongs on the system's disk. Since it may be absent itself, the lines of fstab
+// count, too. The daemons of a host can share it.
 type MountPoints string
 
 // fstab is a variable for tests.
 var fstab = "/etc/fstab"
 
-// File is the note of a mount point.
+// File returns the path of the empty file that records a mount point.
 func (m MountPoints) File(point string) string {
 	return filepath.Join(string(m), url.PathEscape(point))
 }
 
-// Note records where the file system of a directory is mounted, and forgets the mount points on the way there that are
-// none now.
+// Note records the mount point of dir's file system, and forgets recorded mount points between that one and dir.
 func (m MountPoints) Note(dir string) error {
 	if m == "" {
 		return nil
@@ -69,7 +68,7 @@ func (m MountPoints) Require(dir string) error {
 	return nil
 }
 
-// noted is Unmounted by the notes alone.
+// noted is Unmounted for the mount points recorded in m, without fstab.
 func (m MountPoints) noted(dir string) string {
 	return firstUnmounted(dir, func(at string) bool {
 		_, err := os.Stat(m.File(at))

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// room is how many bytes may wait when a line below a warning comes. Warnings have twice that, errors three times.
+	// room is the queue's limit in bytes for lines below the level of warnings. Warnings have twice that, errors three
+	// times.
 	room = 1 << 20
 	// Patience is how long a process waits for its log when it ends.
 	Patience = 2 * time.Second
@@ -23,7 +24,7 @@ const (
 
 // Line is one message.
 type Line struct {
-	Time  time.Time // zero: it is printed without one
+	Time  time.Time // zero: the line is printed without a time
 	Level slog.Level
 	Text  string // without the time, with its line end
 }
@@ -36,9 +37,9 @@ type Queue struct {
 	lines     []Line
 	bytes     int
 	dropped   int           // since the last report
-	important int           // warnings and errors among them
+	important int           // warnings and errors among the dropped lines
 	idle      chan struct{} // closed when the goroutine has written all; nil: none runs
-	writing   time.Time     // when it began the present line
+	writing   time.Time     // when the goroutine began to write the current line
 }
 
 // New makes a queue for a destination, which may block or fail.
@@ -58,7 +59,7 @@ func (r records) Write(b []byte) (int, error) {
 		_, l.Text, _ = strings.Cut(l.Text, " ")
 	}
 	level, _, _ := strings.Cut(strings.TrimPrefix(l.Text, "level="), " ")
-	_ = l.Level.UnmarshalText([]byte(level)) // the handler has made it
+	_ = l.Level.UnmarshalText([]byte(level)) // the handler has written a valid level
 	r.q.Add(l)
 	return len(b), nil
 }
@@ -110,7 +111,7 @@ func (q *Queue) drain() {
 	q.idle = nil
 }
 
-// send releases mu while it writes.
+// send writes one line, and reports whether that has succeeded. It releases mu meanwhile.
 func (q *Queue) send(l Line) (ok bool) {
 	q.writing = time.Now()
 	q.mu.Unlock()
@@ -127,8 +128,8 @@ func (q *Queue) report() {
 	}
 }
 
-// Flush waits until the queue is empty, for at most patience. It does not wait for a destination that has already been
-// blocked for so long.
+// Flush waits until the queue is empty, for at most patience. The time for which the destination has already been
+// blocked counts against patience.
 func (q *Queue) Flush(patience time.Duration) {
 	q.mu.Lock()
 	idle, blocked := q.idle, time.Since(q.writing)

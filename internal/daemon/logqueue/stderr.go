@@ -25,17 +25,18 @@ func Logger(level slog.Level) *slog.Logger {
 	return log
 }
 
-// Print writes plain text and a line end to standard error. After Logger it takes the queue; before, it waits.
+// Print writes plain text and a line end to standard error: through the queue once Logger has been called, and else
+// synchronously.
 func Print(level slog.Level, text string) {
 	l := Line{Level: level, Text: text + "\n"}
 	if q := stderr.Load(); q != nil {
 		q.Add(l)
 	} else {
-		_ = writerTo(os.Stderr, isJournal(os.Stderr))(l) // there is no other place to say so
+		_ = writerTo(os.Stderr, isJournal(os.Stderr))(l) // there is no other place to report the error
 	}
 }
 
-// Flush is that of the queue of standard error, if there is one.
+// Flush flushes the queue of standard error, if there is one.
 func Flush(patience time.Duration) {
 	if q := stderr.Load(); q != nil {
 		q.Flush(patience)
@@ -69,8 +70,8 @@ func (l Line) Priority() syslog.Priority {
 	return syslog.LOG_DEBUG
 }
 
-// writerTo writes lines to a file. The journal takes a priority before each, and notes the time itself: there a line
-// has its own time only if it is late.
+// writerTo returns a function that writes lines to w. For systemd's journal each line gets a priority prefix, and a
+// time only if it is late, since the journal records the time itself.
 func writerTo(w io.Writer, journal bool) func(Line) error {
 	torn := false // a full disk has taken only a part of the last line
 	return func(l Line) error {

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Number returns the number that /proc has for a process of the caller's PID namespace. It is another one if /proc belongs
-// to an outer namespace. A process that does not exist has 0.
+// Number translates a PID of the caller's PID namespace into the one that /proc uses, which differs if /proc belongs to
+// an outer namespace. It returns 0 if the process does not exist.
 func Number(pid int) int {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -24,12 +24,12 @@ func Number(pid int) int {
 	defer unix.Close(fd)
 	info, _ := os.ReadFile(fmt.Sprint("/proc/self/fdinfo/", fd))
 	_, line, _ := strings.Cut(string(info), "\nPid:")
-	_, _ = fmt.Sscan(line, &pid) // without that line the number stays
+	_, _ = fmt.Sscan(line, &pid) // without the line, pid stays as it is
 	return max(pid, 0)
 }
 
-// Dying reports whether the process with a Number has exited or was killed, and still exists. While one of its threads
-// waits in the kernel, it keeps its descriptors and their locks.
+// Dying reports whether a process has exited or was killed, and still exists. pid is a result of Number. While one of
+// its threads waits in the kernel, the process keeps its descriptors and their locks.
 func Dying(pid int) (bool, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

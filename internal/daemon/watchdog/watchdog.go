@@ -21,13 +21,14 @@ const (
 	// StallAfter is how long a probe may stay unanswered. The longest turn of a master's loop that has been measured,
 	// a failover with three million locks, takes less than half of it.
 	StallAfter = 4 * time.Second
-	// StuckAfter is when the daemon is given up. A large master needs about as long to start again.
+	// StuckAfter is how long a stall may last before Config.Stuck is called. A large master needs about as long to
+	// start again.
 	StuckAfter = 5 * time.Minute
 	// stacksEvery is the least time between two stalls for which stacks are logged.
 	stacksEvery = 10 * time.Minute
 )
 
-// Part is something that must keep running.
+// Part is a part of a daemon that must keep running.
 type Part struct {
 	Name  string // as the subject of a sentence: "its loop"
 	Probe func() // returns when the part has had a turn, or has ended
@@ -63,11 +64,11 @@ type Watchdog struct {
 	verdict atomic.Pointer[error] // nil: all parts answer
 
 	probes []probe
-	stacks time.Time // when they were last logged
+	stacks time.Time // when the goroutines' stacks were last logged
 }
 
 type probe struct {
-	answered chan struct{} // nil: none is under way
+	answered chan struct{} // nil: no probe is under way
 	waited   time.Duration // in whole intervals
 }
 
@@ -94,7 +95,7 @@ func (w *Watchdog) Run(stop <-chan struct{}) {
 	}
 }
 
-// step ends one interval.
+// step probes the parts, and acts on a stall. It is called once per interval.
 func (w *Watchdog) step() {
 	part, waited := w.longest()
 	if waited < StallAfter {

@@ -17,27 +17,27 @@ const (
 	slow         = time.Second // a handshake that fails sooner is no sign of load
 	firstPause   = time.Second
 	longestPause = 30 * time.Second
-	mostStretch  = 4 // of the time limit
+	mostStretch  = 4 // the time limit grows to at most this multiple
 
-	triesPerLease = 4 // at least, while something is at stake
-	urgentLeases  = 6 // for so many leases a master keeps the locks of a silent mount
+	triesPerLease = 4 // the fewest attempts per lease period while AtStake returns a lease
+	urgentLeases  = 6 // a master keeps the locks of a silent mount for this many lease periods
 	pauseStep     = 100 * time.Millisecond
 )
 
-// Handshakes paces the attempts to connect to one master. It changes nothing while that is dead, unreachable or quick.
-// The zero value is ready, for one goroutine at a time.
+// Handshakes paces the attempts to connect to one master. It adds no delay while the master is dead, unreachable or
+// quick. The zero value is ready, for one goroutine at a time.
 type Handshakes struct {
 	// AtStake (may be nil) returns the session's lease while the peer could lose something by staying away, and else 0.
 	AtStake func() time.Duration
 
-	urgent time.Time     // since when pauses are cut short for that
-	extra  time.Duration // beyond the time limit
-	pause  time.Duration // the most before the next attempt
+	urgent time.Time     // since when pauses have been cut short because of AtStake
+	extra  time.Duration // added to the time limit of the next handshake
+	pause  time.Duration // upper bound of the pause before the next attempt
 }
 
-// Dial is link.Dial with a time limit. After a handshake that has timed out, the next one gets more time: to wait in
-// the master's queue costs it nothing, and a master that was only stopped answers as soon as it runs. After one that
-// the master has broken off, the next one follows a random pause, whose bound doubles.
+// Dial is link.Dial with a time limit. After a handshake that has timed out, the next one gets more time: waiting in
+// the master's queue costs the master nothing, and a master that was only stopped answers as soon as it runs. After a
+// handshake that the master has broken off, the next one follows a random pause, whose bound doubles.
 func (b *Handshakes) Dial(ctx context.Context, addr string, limit time.Duration, cfg link.Config, h link.Handler) (
 	conn *link.Conn, err error) {
 	err = b.attempt(ctx, limit, func(ctx context.Context, connected func()) (err error) {
@@ -53,7 +53,7 @@ func (b *Handshakes) attempt(ctx context.Context, limit time.Duration, dial func
 	ctx, cancel := context.WithTimeout(ctx, limit+b.extra)
 	defer cancel()
 	inTime := func() bool { return true }
-	if b.extra > 0 { // which is not for a host that does not answer at all
+	if b.extra > 0 { // the extra time is for the handshake, not for the TCP connection
 		inTime = time.AfterFunc(limit, cancel).Stop
 		defer inTime()
 	}
@@ -74,7 +74,7 @@ func (b *Handshakes) attempt(ctx context.Context, limit time.Duration, dial func
 	return err
 }
 
-// rest pauses for a random share of the bound, which may shrink meanwhile.
+// rest sleeps for a random fraction of b.bound, which may shrink meanwhile.
 func (b *Handshakes) rest(ctx context.Context) {
 	began, share := time.Now(), rand.Float64()
 	for b.pause > 0 && ctx.Err() == nil && time.Since(began).Seconds() < share*b.bound().Seconds() {
@@ -85,8 +85,8 @@ func (b *Handshakes) rest(ctx context.Context) {
 	}
 }
 
-// bound is the longest pause. Peers with something at stake go first. If that has not helped for as long as locks are
-// kept, they are too many themselves, and only long pauses let any of them in.
+// bound returns the longest pause before the next attempt. Peers with a lease at stake pause less. If that has not
+// helped for as long as a master keeps locks, they are too many themselves, and only long pauses let any of them in.
 func (b *Handshakes) bound() time.Duration {
 	var lease time.Duration
 	if b.AtStake != nil {

@@ -14,20 +14,21 @@ const (
 	slowFactor = 20
 	slowFloor  = 200 * time.Millisecond
 	slowFor    = 2 * time.Second  // all probes must have been slow for so long
-	examLimit  = 10 * time.Second // an examination that is still undecided ends
+	examLimit  = 10 * time.Second // an examination ends undecided after this time
 )
 
-// What a part gets done in a second when it is slow because it has much to do. A hard disk does several times that.
+// The work per second from which a disk or a link counts as busy, not as unhealthy. A hard disk can do several times
+// that.
 const (
 	busyOps     = 20
 	busyBytes   = 5 << 20
 	busyTraffic = 10 << 20
 )
 
-// SlowAfter is from when on a probe is slow, where its peers take usual.
+// SlowAfter returns the duration from which a probe counts as slow, if it takes usual at the peers.
 func SlowAfter(usual time.Duration) time.Duration { return max(slowFloor, slowFactor*usual) }
 
-// Busy says whether a disk has done enough in some time to explain a long queue.
+// Busy reports whether a disk that has done ops and bytes within the time in has enough load to explain a long queue.
 func Busy(ops, bytes uint64, in time.Duration) bool {
 	return float64(ops) >= busyOps*in.Seconds() || float64(bytes) >= busyBytes*in.Seconds()
 }
@@ -35,8 +36,8 @@ func Busy(ops, bytes uint64, in time.Duration) bool {
 // sample is one timed probe of a chunkserver.
 type sample struct {
 	server   chunk.Server
-	link     time.Duration // without the wait for disks
-	answered bool          // else link is when it was given up
+	link     time.Duration // the probe's duration, without the wait for disks
+	answered bool          // if false, link is the time after which the probe was given up
 	traffic  uint64
 	disks    []wire.DiskProbe
 }
@@ -51,8 +52,8 @@ type part struct {
 type reading struct {
 	part
 	took       time.Duration
-	done       bool // else it takes longer than took
-	flagged    bool // its own chunkserver calls it slow
+	done       bool // if false, the probe has not finished within took
+	flagged    bool // the disk's own chunkserver reports it as slow
 	counted    bool // ops and bytes are known
 	ops, bytes uint64
 }
@@ -69,8 +70,8 @@ func readings(samples []sample) (list []reading) {
 	return list
 }
 
-// usual is the median of what parts of the same kind took on other chunkservers; false: there is none to compare with,
-// or most of them have not answered either.
+// usual returns the median probe time of the links, or of the disks if p is one, on other chunkservers; false: there
+// are none, or most of them have not answered either.
 func usual(p part, all []reading) (time.Duration, bool) {
 	var took []time.Duration
 	peers := 0
@@ -88,15 +89,15 @@ func usual(p part, all []reading) (time.Duration, bool) {
 	return 0, false
 }
 
-// verdict says that a part is slow.
+// verdict says that a disk or a chunkserver's link is slow.
 type verdict struct {
 	part
 	took, usual time.Duration
 }
 
-// exam judges rounds of samples. A part is slow if it is in every round.
+// exam evaluates rounds of probes. A disk or link counts as slow if it is slow in every round.
 type exam struct {
-	known func(part) bool // it was found slow a short while ago: one round will do
+	known func(part) bool // reports whether a part was found slow recently, so that one round is enough
 
 	first   map[part]sighting
 	cleared map[part]bool
@@ -108,8 +109,8 @@ type sighting struct {
 	at time.Duration
 }
 
-// round takes the samples of probes that have ended so long after the examination began. more: there is no
-// verdict, but another round may bring one.
+// round evaluates the samples of one round, which finished at time ended since the examination began. more: there is no
+// verdict yet, but another round may bring one.
 func (e *exam) round(ended time.Duration, samples []sample) (slow []verdict, more bool) {
 	if e.first == nil {
 		e.first, e.cleared = map[part]sighting{}, map[part]bool{}
@@ -136,13 +137,13 @@ func (e *exam) round(ended time.Duration, samples []sample) (slow []verdict, mor
 	return slow, more && len(slow) == 0 && ended < examLimit
 }
 
-// suspects says whether a part was probed, and has not been cleared.
+// suspects reports whether a disk or link was probed, and has not been cleared.
 func (e *exam) suspects(p part) bool {
 	_, probed := e.first[p]
 	return probed && !e.cleared[p]
 }
 
-// busy says whether a part has done enough between two readings to explain that it answers late.
+// busy reports whether a disk or link has done enough between two readings to explain that it answers late.
 func busy(before, now *reading, in time.Duration) bool {
 	switch {
 	case !before.counted || !now.counted:

@@ -9,15 +9,16 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// diskKnownFor is how long a mount remembers a slow disk. It is its chunkserver that probes it.
+// diskKnownFor is how long a mount remembers a slow disk. The mount does not probe the disk again; its chunkserver
+// does.
 const diskKnownFor = 30 * time.Second
 
-// lag is a part that was found slow.
+// lag is a disk or a chunkserver's link that was found slow.
 type lag struct {
 	verdict
 	schedule
 	targets []target // of a link: its chunkserver first, then peers to compare it with
-	quick   bool     // at the last probe; once is not the end yet
+	quick   bool     // the last probe was quick; recovery takes two in a row
 }
 
 func (v *verdict) err(addr string) error {
@@ -29,14 +30,14 @@ func (v *verdict) err(addr string) error {
 		what, addr, v.took.Round(time.Millisecond), v.usual.Round(10*time.Microsecond))
 }
 
-// known says whether a part was found slow and has not recovered.
+// known reports whether a disk or link was found slow and has not recovered.
 func (m *Monitor) known(p part) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.lags[p] != nil
 }
 
-// lagging says whether some part of a chunkserver is known to be slow.
+// lagging reports whether a chunkserver's link or any of its disks is known to be slow.
 func (m *Monitor) lagging(id chunk.Server) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -52,7 +53,7 @@ func (m *Monitor) hasLag(id chunk.Server) bool {
 	return false
 }
 
-// slow notes a verdict on one of the targets of an examination, and tells the chunkserver of its disk.
+// slow records that a disk or link of one of targets is slow. For a disk, it also tells the disk's chunkserver.
 func (m *Monitor) slow(ctx context.Context, v verdict, targets []target) {
 	now := time.Now()
 	l := &lag{verdict: v, schedule: schedule{since: now}, targets: make([]target, 1)}
@@ -103,7 +104,7 @@ func (m *Monitor) retime(ctx context.Context, was *lag) {
 	case len(slow) > 0:
 		l.verdict, l.quick = slow[0], false
 		l.probed(began)
-	case e.suspects(l.part): // it has not answered, and the peers are too busy for a verdict
+	case e.suspects(l.part): // no answer, and the peers are too busy for a verdict
 		l.quick = false
 		l.probed(began)
 	case !l.quick:
@@ -115,15 +116,16 @@ func (m *Monitor) retime(ctx context.Context, was *lag) {
 	}
 }
 
-// replaceable says whether a chunk may go on with so many of its replicas: that is not too few, and the master has
-// another chunkserver for the one that is left.
+// replaceable reports whether a writer may drop a replica and go on with remaining others: they are not too few, and
+// the master has another healthy chunkserver to replace it.
 func (m *Monitor) replaceable(remaining int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return remaining >= max(1, int(m.master.MinCopies)) && int(m.master.Healthy) > remaining
 }
 
-// Unusable adds to the replicas of a chunk that have failed those that its writer is to leave as well.
+// Unusable adds to failed the replicas of a chunk that its writer should drop, too: those behind a path that blocks
+// writes, and slow ones that can be replaced.
 func (m *Monitor) Unusable(ctx context.Context, loc *wire.ChunkLoc, failed map[chunk.Server]error) {
 	for _, r := range loc.Replicas {
 		if f := m.finding(r); f.jammed() {
@@ -139,7 +141,7 @@ func (m *Monitor) Unusable(ctx context.Context, loc *wire.ChunkLoc, failed map[c
 	}
 }
 
-// slowFor says why a chunkserver is too slow for a chunk; nil: it is not, or only on other disks.
+// slowFor returns an error if a chunkserver's link, or its disk with chunk id, is known to be slow.
 func (m *Monitor) slowFor(ctx context.Context, r wire.Replica, id chunk.ID) error {
 	if v, ok := m.verdictOn(part{server: r.Server}); ok {
 		return v.err(r.Addr)

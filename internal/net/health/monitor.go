@@ -21,40 +21,41 @@ const (
 	// directFor is how long no write goes down a chain after a hop has failed. By then the master knows of a path
 	// that stays broken.
 	directFor = 15 * time.Second
-	// spareFor is about how long a master is not probed after it was too busy for a probe. All its mounts doubt it
-	// then, at each ping, and every probe is a handshake.
+	// spareFor is about how long a master is not probed after it was too busy for a probe. Otherwise all its mounts
+	// would probe it at each ping, and every probe is a handshake.
 	spareFor = 30 * time.Second
 )
 
-// Master names a master where a chunkserver would be named.
+// Master returns the wire.Replica that stands for the master at addr in a Monitor.
 func Master(addr string) wire.Replica { return wire.Replica{Addr: addr} }
 
 // Monitor is what one process knows of sick chunkservers, and of its paths to them and to the masters. Its methods
 // may be called from any goroutine.
 type Monitor struct {
-	// Redial is called when the connections to a server are of no use any more: they are stuck behind a large packet,
-	// or have small packets for no reason. The owner sets it before Run, and ends them with why.
+	// Redial is called when the connections to a server should be replaced: they are stuck behind a large packet, or
+	// use small packets without need. The owner sets it before Run, and in it closes the connections with the error
+	// why.
 	Redial func(to wire.Replica, why error)
 
 	cfg      link.Config
 	key      atomic.Pointer[auth.PrivateKey] // takes the place of cfg.Credential
 	wake     chan struct{}                   // for Run
 	changed  chan struct{}
-	troubled atomic.Bool // else all that follows is empty
+	troubled atomic.Bool // false: paths, lags, own, direct and master.Apart are all empty
 
 	mu     sync.Mutex
 	paths  map[wire.Replica]*path
-	wide   map[wire.Replica]bool // carry large packets, although this host's own link is in doubt
+	wide   map[wire.Replica]bool // paths that carry large packets, while this host's own link is in doubt
 	lags   map[part]*lag
 	own    []wire.Fault
-	mended time.Time // when a path last was
-	direct time.Time // zero, or until when no chains are used
+	mended time.Time // when a faulty path last recovered
+	direct time.Time // writes use no chains until this time; may be zero
 	master wire.FaultsReply
 
-	spared map[wire.Replica]time.Time // until when; under mu, whatever troubled says
+	spared map[wire.Replica]time.Time // masters that are not probed, and until when; ignores troubled
 }
 
-// schedule says when a suspect was probed and is to be again.
+// schedule says when a suspect path or link was last probed, and when the next probe is due.
 type schedule struct {
 	since, checked, next time.Time
 	probing              bool
@@ -76,7 +77,7 @@ func New(cfg link.Config) *Monitor {
 // SetCredential has later probes made with another key.
 func (m *Monitor) SetCredential(key *auth.PrivateKey) { m.key.Store(key) }
 
-// dialing is how probes connect.
+// dialing returns the configuration for the connections of probes.
 func (m *Monitor) dialing() link.Config {
 	cfg := m.cfg
 	cfg.Credential = cmp.Or(m.key.Load(), cfg.Credential)
@@ -90,10 +91,10 @@ func ring(c chan struct{}) {
 	}
 }
 
-// Changed has an element when there is something new to report.
+// Changed returns a channel that receives a value when there is something new to report to the master.
 func (m *Monitor) Changed() <-chan struct{} { return m.changed }
 
-// unlock ends a change.
+// unlock updates m.troubled and releases m.mu. Use it after any change of the state.
 func (m *Monitor) unlock() {
 	m.troubled.Store(len(m.paths)+len(m.lags)+len(m.own)+len(m.master.Apart) > 0 || !m.direct.IsZero())
 	m.mu.Unlock()
@@ -107,14 +108,14 @@ func (m *Monitor) HopFailed() {
 	ring(m.wake)
 }
 
-// SetOwn sets what a chunkserver has to report of itself.
+// SetOwn sets the faults that a chunkserver reports about itself.
 func (m *Monitor) SetOwn(faults ...wire.Fault) {
 	m.mu.Lock()
 	defer m.unlock()
 	m.own = faults
 }
 
-// Suspect says whether a chunkserver is better left alone by a reader that has the choice.
+// Suspect reports whether a reader that has the choice should avoid a chunkserver.
 func (m *Monitor) Suspect(r wire.Replica) bool {
 	if !m.troubled.Load() {
 		return false
@@ -167,7 +168,8 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// due forgets what has expired and returns what is to be probed. That is not due again until its result is in.
+// due drops expired findings, and returns the paths and links to probe now. These are not due again until their probes
+// have ended.
 func (m *Monitor) due(now time.Time) (paths []wire.Replica, links []lag) {
 	m.mu.Lock()
 	defer m.unlock()

@@ -2,13 +2,13 @@ package health
 
 import "time"
 
-// Lag is how long a request waits before the Watchdog wants to hear of it.
+// Lag is how long a request must have waited before it is passed to Watchdog.Waits.
 const Lag = 50 * time.Millisecond
 
 const (
-	look       = 100 * time.Millisecond // between two looks at what waits
-	stallAfter = time.Second            // one request that waits so long is reason to examine
-	chronic    = 2 * time.Second        // and so are shorter waits that add up to this
+	look       = 100 * time.Millisecond // how often the Watchdog looks at the waiting requests
+	stallAfter = time.Second            // one request that waits this long starts an examination
+	chronic    = 2 * time.Second        // shorter waits that add up to this start an examination
 )
 
 // backoff spaces examinations that find nothing: in a cluster that is merely overloaded requests wait all the time.
@@ -26,10 +26,10 @@ func (b *backoff) note(now time.Duration, found bool) {
 	b.next = now + b.pause
 }
 
-// pace decides when waiting requests are examined. Times are since any beginning.
+// pace decides when waiting requests are examined. Times count from an arbitrary origin.
 type pace struct {
 	stalls, lags, relapses backoff
-	waited                 time.Duration // for which something was waiting, less a quarter of the time since
+	waited                 time.Duration // total time with waiting requests, minus a quarter of the elapsed time
 	last                   time.Duration // of the last look
 }
 
@@ -41,8 +41,8 @@ func newPace() pace {
 	}
 }
 
-// due takes a look at which requests were waiting, the oldest for so long. known: one of them waits for a chunkserver
-// that was found sick a short while ago.
+// due records a look at the waiting requests, the oldest of which has waited for longest, and reports whether to
+// examine their chunkservers now. known: one of these was recently found unhealthy.
 func (p *pace) due(now, longest time.Duration, known bool) bool {
 	p.waited = max(0, p.waited-(now-p.last)/4) + look
 	p.last = now

@@ -9,11 +9,11 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// path is one that is in doubt, or faulty.
+// path is the state of a network path to a server that is in doubt or faulty.
 type path struct {
 	schedule
 	finding
-	missed bool // the last check made no connection; once is no fault yet
+	missed bool // the last check could not connect; it takes two such checks for a fault
 }
 
 // finding is what is wrong with a path.
@@ -25,7 +25,7 @@ type finding struct {
 
 func (f *finding) narrow() bool { return f.fault == wire.FaultLargeOut || f.fault == wire.FaultLargeIn }
 
-// jammed says whether writes get stuck on the path.
+// jammed reports whether writes get stuck on the path, because it drops large outgoing packets.
 func (f *finding) jammed() bool { return f.fault == wire.FaultLargeOut && !f.small }
 
 // Doubt has the path to a server checked, because a connection to it has failed.
@@ -52,7 +52,7 @@ func (m *Monitor) doubt(to wire.Replica) *path {
 	return m.paths[to]
 }
 
-// finding is what is known for sure of a path.
+// finding returns the confirmed fault of the path to a server, or the zero finding.
 func (m *Monitor) finding(to wire.Replica) finding {
 	if !m.troubled.Load() {
 		return finding{}
@@ -66,7 +66,7 @@ func (m *Monitor) finding(to wire.Replica) finding {
 	return finding{}
 }
 
-// Blocked says why a new connection for writes to a chunkserver would only wait for a timeout; nil: it may be tried.
+// Blocked returns an error if a new connection for writes to a chunkserver would only wait for a timeout.
 func (m *Monitor) Blocked(to wire.Replica) error {
 	if f := m.finding(to); f.jammed() || f.fault == wire.FaultSilent {
 		return f.err
@@ -74,8 +74,8 @@ func (m *Monitor) Blocked(to wire.Replica) error {
 	return nil
 }
 
-// SmallPackets says whether a new connection to a server is to have link.Config.SmallPackets. While this host's own
-// link is in doubt, so is every path that has not been checked.
+// SmallPackets reports whether a new connection to a server should have link.Config.SmallPackets. While this host's own
+// link is in doubt, that holds for every path that has not been checked.
 func (m *Monitor) SmallPackets(to wire.Replica) bool {
 	if !m.troubled.Load() {
 		return false
@@ -92,7 +92,7 @@ func (m *Monitor) SmallPackets(to wire.Replica) bool {
 	return true
 }
 
-// OwnLink says whether it is likely to be this host's link that loses large packets: several paths do.
+// OwnLink reports whether this host's own link probably loses large packets, because several paths do.
 func (m *Monitor) OwnLink() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -119,17 +119,17 @@ func (m *Monitor) check(ctx context.Context, to wire.Replica) {
 	}
 	if f.fault, f.err = CheckPath(ctx, cfg, to); f.narrow() {
 		cfg.SmallPackets = true
-		fault, _ := CheckPath(ctx, cfg, to) // the first error is the one to tell
+		fault, _ := CheckPath(ctx, cfg, to) // report the first error, not this one
 		f.small = fault == 0
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	if f.fault == 0 && f.err != nil { // too busy to tell
+	if f.fault == 0 && f.err != nil { // a host was too busy for a verdict
 		f = m.lastLoss(to)
 	}
 	if to.Server == 0 && !f.narrow() {
-		f = finding{} // the owner looks after masters that are away
+		f = finding{} // the Monitor's owner handles unreachable masters
 		if connected && time.Since(began) >= lossAfter {
 			m.spare(to)
 		}
@@ -153,7 +153,7 @@ func (m *Monitor) check(ctx context.Context, to wire.Replica) {
 	}
 }
 
-// lastLoss is the finding of a path if that is a loss of large packets, and else none.
+// lastLoss returns the path's last finding if that is a loss of large packets, and else the zero finding.
 func (m *Monitor) lastLoss(to wire.Replica) finding {
 	m.mu.Lock()
 	defer m.mu.Unlock()

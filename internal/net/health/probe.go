@@ -16,7 +16,7 @@ const (
 	bulkSize  = 256 << 10 // bytes that are timed, each way
 	dialLimit = 2 * time.Second
 	lossAfter = time.Second     // a probe of fullSize that takes longer may be lost
-	bulkLimit = 2 * time.Second // a timed probe is given up
+	bulkLimit = 2 * time.Second // a timed probe is given up after this
 )
 
 // padding is the data of all probes. Nothing writes to it.
@@ -34,7 +34,7 @@ func dial(ctx context.Context, cfg link.Config, to wire.Replica) (*link.Conn, er
 // hangUp closes a connection, and drops what is stuck in it.
 func hangUp(c *link.Conn) { c.Abort(status.Errorf(status.Closed, "the probe is over")) }
 
-// Echo is the data of the answer to a probe. Nothing may write to it.
+// Echo returns the data for the reply to a probe. The caller must not modify it.
 func Echo(m *wire.Probe) ([]byte, error) {
 	if m.Echo > bulkSize {
 		return nil, status.Errorf(status.BadMessage, "a probe wants %d bytes back, the limit is %d", m.Echo, bulkSize)
@@ -90,8 +90,8 @@ func CheckPath(ctx context.Context, cfg link.Config, to wire.Replica) (wire.Faul
 		if _, ok := await(ctx, done, lossAfter); ok {
 			continue // also with an error: older versions refuse a probe when they have got all of it
 		}
-		// It may be either host that is busy. That is ruled out when a handshake and an empty probe, which have
-		// small packets only and are more work, overtake the probe by far. A busy server may still make handshakes.
+		// One of the hosts may just be busy. That is ruled out if a handshake and an empty probe, which have only small
+		// packets and are more work, overtake the large probe by far. A busy server may still make handshakes.
 		began := time.Now()
 		other, err := dial(ctx, cfg, to)
 		if err != nil {
@@ -121,7 +121,7 @@ func unreached(err error) (wire.FaultKind, error) {
 	return wire.FaultRefused, err
 }
 
-// target is a chunkserver to be measured, with the chunks whose disks are.
+// target is a chunkserver to probe, with the chunks whose disks are probed, too.
 type target struct {
 	wire.Replica
 	chunks []chunk.ID

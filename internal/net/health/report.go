@@ -25,11 +25,11 @@ type Reporter struct {
 	Call func(ctx context.Context, req, reply wire.Message) error
 
 	mu   sync.Mutex
-	told bool // the master has a report that is not empty
+	told bool // the last report to the master was not empty
 }
 
-// Report sends the present faults, if there are any or were. The error is that of a connection: a master that does not
-// lead, or knows no reports, is none.
+// Report sends the current faults, unless there are none and the last report had none. It is no error if the master
+// does not lead, or does not support reports.
 func (r *Reporter) Report(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -72,14 +72,14 @@ func (m *Monitor) faults() []wire.Fault {
 		list = append(list, f)
 	}
 	slices.SortFunc(list, func(a, b wire.Fault) int { return cmp.Or(cmp.Compare(b.What, a.What), cmp.Compare(a.Server, b.Server)) })
-	if narrow { // it may be this host's own link, and the report has to pass it
+	if narrow { // this host's own link may lose large packets, so keep the report small
 		list = list[:min(len(list), fewFaults)]
 	}
 	return list
 }
 
-// heard takes the master's answer. A chunkserver that is down, or has left the address, is not sick, and is probed no
-// longer.
+// heard stores the master's reply to a report. A chunkserver that is down, or has left the address, does not count as
+// unhealthy, and is no longer probed.
 func (m *Monitor) heard(reply *wire.FaultsReply) {
 	m.mu.Lock()
 	defer m.unlock()

@@ -25,7 +25,7 @@ type Wait struct {
 	For      time.Duration
 	Write    bool
 	Chained  bool // the first replica answers for all
-	Part     bool // of a stripe that is being written: its writer can always turn to other chunkservers
+	Part     bool // the chunk is a part of a stripe being written, whose writer can always use other chunkservers
 }
 
 // Watchdog examines the chunkservers for which requests of a mount wait.
@@ -44,7 +44,7 @@ func NewWatchdog(r *Reporter, abort func(to wire.Replica, id chunk.ID, why error
 	return &Watchdog{reporter: r, abort: abort, wake: make(chan struct{}, 1), waits: map[chunk.ID]Wait{}}
 }
 
-// Waits says that a request is waiting. It is said again every 100 ms or so while that lasts.
+// Waits records that a request is waiting. Call it again about every 100 ms while the wait lasts.
 func (d *Watchdog) Waits(w Wait) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,7 +64,7 @@ func (d *Watchdog) take() []Wait {
 	return list
 }
 
-// Run examines until ctx is over.
+// Run examines the chunkservers of waiting requests until ctx is done.
 func (d *Watchdog) Run(ctx context.Context) {
 	m, p, start := d.reporter.Monitor, newPace(), time.Now()
 	for {
@@ -73,7 +73,7 @@ func (d *Watchdog) Run(ctx context.Context) {
 			return
 		case <-d.wake:
 		}
-		sleep(ctx, look/10) // for the others of the same sweep
+		sleep(ctx, look/10) // let the other waits of the same sweep arrive
 		waits := d.take()
 		known := slices.ContainsFunc(waits, func(w Wait) bool {
 			return w.Write && slices.ContainsFunc(w.Replicas, func(r wire.Replica) bool { return m.lagging(r.Server) || m.Blocked(r) != nil })
@@ -81,7 +81,7 @@ func (d *Watchdog) Run(ctx context.Context) {
 		if len(waits) > 0 && p.due(time.Since(start), waits[0].For, known) {
 			found := d.examine(ctx, waits)
 			p.examined(time.Since(start), found)
-			d.take() // they may have ended meanwhile
+			d.take() // drop the waits reported meanwhile, which may have ended
 		}
 		sleep(ctx, look*8/10)
 	}
@@ -109,7 +109,8 @@ func targetsOf(waits []Wait) (list []target) {
 	return list
 }
 
-// examine looks for what the requests wait for, and says whether it has ended a wait.
+// examine probes the chunkservers that requests wait for, and reports whether it has aborted a write to an unhealthy
+// one.
 func (d *Watchdog) examine(ctx context.Context, waits []Wait) (found bool) {
 	m, targets := d.reporter.Monitor, targetsOf(waits)
 	mayLeave := func(w *Wait) bool { return w.Part || m.replaceable(len(w.Replicas)-1) }
@@ -127,7 +128,7 @@ func (d *Watchdog) examine(ctx context.Context, waits []Wait) (found bool) {
 		}
 	})
 	for _, t := range targets {
-		if f := m.finding(t.Replica); f.narrow() { // Redial has ended the waits for it, but not those of a chain to it
+		if f := m.finding(t.Replica); f.narrow() { // Redial has not ended the chained writes
 			found = d.release(waits, t.Replica, f.err, func(w *Wait) bool { return w.Chained }) || found
 		}
 	}
@@ -160,7 +161,8 @@ func (d *Watchdog) compare(ctx context.Context, targets []target) (slow []verdic
 	return slow
 }
 
-// release ends the writes that wait for a chunkserver, those that may leave it, and says whether there were any.
+// release aborts the writes that wait for the chunkserver sick and for which may is true, and reports whether there
+// were any.
 func (d *Watchdog) release(waits []Wait, sick wire.Replica, why error, may func(*Wait) bool) (released bool) {
 	for i := range waits {
 		w := &waits[i]

@@ -18,7 +18,7 @@ import (
 const (
 	freshWait   = 50 * time.Millisecond  // for a lookup, before the last addresses are used
 	serverWait  = 500 * time.Millisecond // for a name server, before the next one is asked as well
-	addressWait = 300 * time.Millisecond // likewise for one of several addresses
+	addressWait = 300 * time.Millisecond // for one of several addresses, before the next one is dialed as well
 )
 
 var process = newTable(func(name string) ([]string, error) { return ask(name, systemResolvers()) })
@@ -29,7 +29,7 @@ func Host(ctx context.Context, host string) ([]string, error) { return process.h
 // Known lists the remembered addresses of the hosts in addrs, for Learn in another process.
 func Known(addrs []string) string { return process.list(addrs) }
 
-// Learn takes what Known has returned.
+// Learn remembers the addresses in text, a result of Known from another process.
 func Learn(text string) { process.learn(text) }
 
 // Dial is d.DialContext with the addresses of Host.
@@ -140,7 +140,8 @@ func (t *table) learn(text string) {
 	}
 }
 
-// ask takes the first answer of the resolvers. That a name does not exist is an answer, too.
+// ask returns the first answer of the resolvers. That a name does not exist counts as an answer only from the first
+// resolver.
 func ask(name string, resolvers []*net.Resolver) ([]string, error) {
 	type answer struct {
 		ips []string
@@ -162,7 +163,7 @@ func ask(name string, resolvers []*net.Resolver) ([]string, error) {
 // systemResolvers are the system's own, and one for each name server behind the first. With the option rotate the
 // system's may begin anywhere, so the first name server comes once more at the end.
 func systemResolvers() []*net.Resolver {
-	text, _ := os.ReadFile("/etc/resolv.conf") // without it there is only one
+	text, _ := os.ReadFile("/etc/resolv.conf") // without the file, only the system's resolver is used
 	var each []*net.Resolver
 	for line := range strings.Lines(string(text)) {
 		if words := strings.Fields(line); len(words) > 1 && words[0] == "nameserver" && literal(words[1]) && len(each) < 3 {

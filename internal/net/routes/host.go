@@ -18,8 +18,8 @@ var host struct {
 	reading bool
 }
 
-// hostAddrs returns the last result of scan. Only the first call waits for the kernel, which can take seconds while a
-// network card is reset.
+// hostAddrs returns the host's addresses, as last scanned. Only the first call waits for the kernel, which can take
+// seconds while a network card is reset.
 func hostAddrs() []netip.Addr {
 	host.mu.Lock()
 	defer host.mu.Unlock()
@@ -40,7 +40,7 @@ func hostAddrs() []netip.Addr {
 // scan lists the addresses of the host, but for those of loopback and link-local ones. An address on an interface
 // that is down counts: Linux answers for it on the others.
 func scan() (list []netip.Addr) {
-	all, _ := net.InterfaceAddrs() // without them a server has its primary address
+	all, _ := net.InterfaceAddrs() // on error, a server has only its primary address
 	for _, a := range all {
 		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
 			list = append(list, p.Addr())
@@ -79,7 +79,7 @@ func Listening(addr string) (list []string) {
 
 // Down reports whether the host has ip only on interfaces that are down or have no carrier. It waits for the kernel.
 func Down(ip netip.Addr) (down bool) {
-	cards, _ := net.Interfaces() // without them none is known to be down
+	cards, _ := net.Interfaces() // on error, no interface is known to be down
 	for _, card := range cards {
 		addrs, _ := card.Addrs()
 		for _, a := range addrs {

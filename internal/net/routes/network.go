@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// IP is that in IP:PORT; the zero Addr for a host name.
+// IP returns the address in "IP:PORT"; the zero Addr for a host name.
 func IP(addr string) netip.Addr {
 	p, _ := netip.ParseAddrPort(addr)
 	return p.Addr().Unmap()

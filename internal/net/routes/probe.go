@@ -37,7 +37,7 @@ func (t *Table) Run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// due returns the routes of a round: those that have rested longest, and at least for the given time.
+// due returns the routes to probe in this round: those that were checked longest ago, and at least rest ago.
 func (t *Table) due(rest time.Duration) []*route {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,8 +98,8 @@ func (t *Table) probe(ctx context.Context, r *route) (changed bool) {
 	return changed
 }
 
-// unreached notes that no address works, which is no fault of one network. A chunkserver that is down is not probed
-// until it has been dialed again.
+// unreached records that no address of a route works, which is not the fault of one network. A chunkserver that is down
+// is not probed until it has been dialed again.
 func (t *Table) unreached(r *route) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

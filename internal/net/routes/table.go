@@ -16,9 +16,9 @@ import (
 
 const (
 	headStart   = 100 * time.Millisecond // for the TCP connection to the first address, before the others are tried
-	stagger     = 25 * time.Millisecond  // between two of those
+	stagger     = 25 * time.Millisecond  // between the dials of two further addresses
 	lookupWait  = 250 * time.Millisecond // for the leader, before the addresses of its last answer are used
-	lookupLimit = 2 * time.Second        // the wait instead, if a dial would fail for lack of an answer
+	lookupLimit = 2 * time.Second        // replaces lookupWait if a dial would fail without the answer
 	lookupAgain = time.Second
 )
 
@@ -50,9 +50,9 @@ type route struct {
 	announced []string
 	absent    bool          // the leader has last said that the chunkserver is not connected
 	asked     time.Time     // when the last lookup began
-	answered  chan struct{} // closed when it has ended
+	answered  chan struct{} // closed when the last lookup has ended
 
-	at      string // is tried first; "": none has worked yet
+	at      string // the address that is tried first; "": none has worked yet
 	conns   []leg
 	checked time.Time // when at was last changed or probed
 	fault   error     // of the preferred addresses, in a probe that has reached another one
@@ -111,9 +111,10 @@ func (t *Table) route(to wire.Replica) (r *route, at string) {
 	return r, r.at
 }
 
-// race dials first, and the other addresses when that fails or TCP gets no answer there. A slow handshake is no reason:
-// a busy server is as busy at each address. Nor is one that times out at the address which has last worked. A server
-// that the leader has lost gets only the first attempt, so that no caller waits for addresses that drop packets.
+// race dials the address first, and the others if that fails or TCP gets no answer there. A slow handshake does not
+// start the others, since a busy server is as busy at each address; nor does a handshake that times out at the address
+// which last worked. A server that the leader has lost gets only the first attempt, so that no caller waits for
+// addresses that drop packets.
 func (t *Table) race(ctx context.Context, r *route, first string, cfg link.Config) (leg, error) {
 	var connected atomic.Bool
 	var firstErr error
@@ -163,8 +164,8 @@ func (t *Table) anyOf(ctx context.Context, r *route, addrs []string, cfg link.Co
 	return resolve.Hedge(ctx, addrs, stagger, try, leg.close)
 }
 
-// attempt dials one address. The handshake verifies the identity, unless the server is too old to give it. Such a
-// server announces no addresses either, so that it is the wrong one at any but the primary address.
+// attempt dials one address. The handshake verifies the server's identity, unless the server is too old to give it. A
+// server that old announces no addresses either, so at any but the primary address it must be the wrong one.
 func (t *Table) attempt(ctx context.Context, r *route, addr string, cfg link.Config) (leg, error) {
 	cfg.Peer = r.to.Server.String()
 	conn, err := t.connect(ctx, addr, cfg)
@@ -175,7 +176,7 @@ func (t *Table) attempt(ctx context.Context, r *route, addr string, cfg link.Con
 	return leg{conn, addr}, err
 }
 
-// rank sorts the addresses of a route. At least one is preferred. mu is held.
+// rank splits the addresses of a route into preferred ones, at least one, and fallbacks. mu is held.
 func (t *Table) rank(r *route) (preferred, fallback []string) {
 	in, out := t.cfg.Prefer.Split(append([]string{r.to.Addr}, r.announced...))
 	if len(in) == 0 {
@@ -184,8 +185,8 @@ func (t *Table) rank(r *route) (preferred, fallback []string) {
 	return in, out
 }
 
-// lookup is rank after a question to the leader. A late answer serves the next caller. needed says that the first
-// address has failed.
+// lookup asks the leader for the route's addresses, and returns them as rank does. A late answer serves the next
+// caller. needed says that the first address has failed.
 func (t *Table) lookup(ctx context.Context, r *route, needed bool) (preferred, fallback []string) {
 	t.mu.Lock()
 	if time.Since(r.asked) >= lookupAgain {

@@ -3,13 +3,15 @@ package fair
 import "time"
 
 const (
-	// An Account may use up to windowMost of the whole rate before it has paid, and all together windowsMost. So each
-	// pays 40 times a second at most, and four times where there are many.
+	// An Account may use the whole rate for up to windowMost before it has paid, and all Accounts together for
+	// windowsMost. So each pays at most 40 times a second, and four times if there are many.
 	windowMost  = 50 * time.Millisecond
 	windowsMost = 500 * time.Millisecond
-	// WindowLife is how long after a payment its window is valid, and so how long the payer counts among the servers.
+	// WindowLife is how long after a payment an Account may use bytes on credit, and so how long it counts among the
+	// servers.
 	WindowLife = 2 * time.Second
-	// aloneLeast is for a server that has never learned its part. Were it the whole rate, each new one would add that.
+	// aloneLeast is the shortest result of Alone for a server that has never learned how many share the limit. Without
+	// it, each new server would use the whole rate.
 	aloneLeast = 250 * time.Millisecond
 )
 
@@ -22,7 +24,7 @@ type Account[Flow comparable, Item any] struct {
 	Void func(Item) bool // reports whether a request will not be carried out; nil: none is
 
 	rate    uint64 // bytes a second
-	servers int    // that have paid lately; 0: not known
+	servers int    // servers that have paid lately; 0: not known
 	until   time.Duration
 
 	balance  int64 // paid, and not used
@@ -42,13 +44,13 @@ type priced[Item any] struct {
 // Charge is a payment: for Bucket.Take, and for Bucket.Overdraw.
 type Charge struct{ Bytes, Exempted uint64 }
 
-// Reset sets the rate, and forgets what is owed and the Charge under way. What waits stays, and the count of
-// servers, in case the next leader is slow to answer.
+// Reset sets the rate, and forgets the balance and the Charge under way. It keeps the waiting requests, and the count
+// of servers in case the next leader is slow to answer.
 func (a *Account[Flow, Item]) Reset(rate uint64) {
 	*a = Account[Flow, Item]{Void: a.Void, rate: rate, servers: a.servers, queue: a.queue, waiting: a.waiting}
 }
 
-// Rate is the limit.
+// Rate returns the limit, in bytes a second; 0: none.
 func (a *Account[Flow, Item]) Rate() uint64 { return a.rate }
 
 // Waiting is the bytes of the requests that wait.
@@ -103,14 +105,14 @@ func (a *Account[Flow, Item]) Exempt(is func(Flow) bool) (Item, bool) {
 	return p.item, ok
 }
 
-// Due returns a Charge that is to be made now. Paid must follow, when the Bucket has earned it.
+// Due returns a Charge that is to be made now. The caller calls Paid once the Bucket has earned the Charge's tokens.
 func (a *Account[Flow, Item]) Due(now time.Duration) (c Charge, ok bool) {
 	window := a.window(now)
 	if a.rate == 0 || a.busy || a.queue.Empty() && a.exempted == 0 && a.balance >= -window/2 {
 		return c, false
 	}
 	need := int64(0)
-	if !a.queue.Empty() && a.queue.Peek().bytes > window { // all of it, as the next window may be smaller
+	if !a.queue.Empty() && a.queue.Peek().bytes > window { // pay for all of it: the next window may be smaller
 		need = a.queue.Peek().bytes
 	}
 	a.paying, a.busy = max(0, need-a.balance), true
@@ -118,8 +120,8 @@ func (a *Account[Flow, Item]) Due(now time.Duration) (c Charge, ok bool) {
 	return c, true
 }
 
-// Paid ends a Charge. So many servers use the limit; 0: that is not known. Due must be asked again after WindowLife:
-// a server that streams have left still owes what they used of its window.
+// Paid ends a Charge. servers is how many servers use the limit; 0: not known. Call Due again after WindowLife: a
+// server whose streams have moved away still owes what they used on credit.
 func (a *Account[Flow, Item]) Paid(servers int, now time.Duration) {
 	if servers > 0 {
 		a.servers = servers

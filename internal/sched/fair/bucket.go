@@ -24,7 +24,7 @@ func (b *Bucket) Take(n uint64, now time.Duration) time.Duration {
 // Debt is how long it is until all that was taken has been earned.
 func (b *Bucket) Debt(now time.Duration) time.Duration { return max(0, b.paid-Burst-now) }
 
-// Overdraw is Take for what has been used without waiting. It raises the debt to most at the highest.
+// Overdraw is Take for tokens that were used without waiting. It does not raise the Debt above most.
 func (b *Bucket) Overdraw(n uint64, most, now time.Duration) {
 	before := b.paid
 	b.Take(n, now)

@@ -9,21 +9,22 @@ const (
 	heavyFrom = 8
 )
 
-// Lane starts the requests for one device. While all its places are taken, flows get the free ones in turn.
+// Lane starts the requests for one device, up to Places at a time. While all places are taken, flows get the freed ones
+// in turn.
 //
 // Turns alone do not help at a hard disk: it sorts what it has been given, so a request waits for about half of all that
 // run. A deep queue gives it half as many seeks again in a second, though. So the queue is kept shallow only for the
 // sake of a light flow, one that waits for a small request before it makes the next.
 type Lane[Flow comparable, Item any] struct {
 	Places int
-	// Shallow takes the place of Places for flows that have a request running, while another flow is light. 0: the
-	// device is too quick for that to matter.
+	// Shallow replaces Places for flows that have a request running, while another flow is light (makes one small
+	// request at a time). 0: the device is too quick for that to matter.
 	Shallow int
 
 	queue   Queue[Flow, Item]
 	running int
 	byFlow  map[Flow]int  // running requests, if Shallow is set
-	light   [2]mark[Flow] // the latest two flows: of two, one is another
+	light   [2]mark[Flow] // the latest two light flows, so that any flow can find one other than itself
 }
 
 // mark says until when a flow counts as light.
@@ -46,7 +47,7 @@ func (l *Lane[Flow, Item]) Add(flow Flow, item Item, small bool, now time.Durati
 	return true
 }
 
-// classify notes a request of a flow that has so many others.
+// classify updates whether a flow counts as light, at a new request. others is its running and queued requests.
 func (l *Lane[Flow, Item]) classify(flow Flow, others int, small bool, now time.Duration) {
 	switch {
 	case others == 0 && small:
@@ -91,7 +92,7 @@ func (l *Lane[Flow, Item]) count(flow Flow, n int) {
 // Queued reports whether a request waits.
 func (l *Lane[Flow, Item]) Queued() bool { return !l.queue.Empty() }
 
-// Done ends a request. The caller then calls Next until that has none.
+// Done ends a request. The caller then calls Next until it returns false.
 func (l *Lane[Flow, Item]) Done(flow Flow) { l.count(flow, -1) }
 
 // Next returns a queued request that starts now.

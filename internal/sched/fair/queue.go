@@ -4,7 +4,7 @@ package fair
 // memory. The zero Queue is empty.
 type Queue[Flow comparable, Item any] struct {
 	flows map[Flow]*fifo[Flow, Item]
-	last  *fifo[Flow, Item] // of a ring, whose next one has the turn
+	last  *fifo[Flow, Item] // the flows form a ring; last.next has the turn
 }
 
 // fifo is what one flow has queued.

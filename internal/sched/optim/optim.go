@@ -17,14 +17,14 @@ type Set uint16
 
 // The optimisations. LockSlices and DirSlices are the master's, the others a mount's.
 const (
-	FileSlices      Set = 1 << iota // the minimum hold time of a file
-	ChunkSlices                     // and that of a chunk of a shared file
+	FileSlices      Set = 1 << iota // a mount keeps a contended file for a time slice
+	ChunkSlices                     // a mount keeps a contended chunk of a shared file for a time slice
 	LockSlices                      // an owner takes an advisory lock again ahead of the waiters
 	DirSlices                       // mounts change a crowded directory one at a time
 	PrefetchEntries                 // names and attributes are fetched ahead of a program
-	PrefetchBytes                   // and so are the locations of files, and the data of small ones
-	PrefetchW                       // and W on files that it is about to change
-	ReadAhead                       // of streams and strides
+	PrefetchBytes                   // the locations of files, and the data of small ones, are prefetched
+	PrefetchW                       // W is prefetched on files that a program is about to change
+	ReadAhead                       // sequential and strided reads are read ahead
 	Async                           // metadata operations return before the master has logged them
 
 	All Set = 1<<iota - 1
@@ -72,7 +72,7 @@ func Parse(text string) (s Set, err error) {
 	return s, nil
 }
 
-// AddEnv adds those that Variable lists.
+// AddEnv adds to s the optimisations that the environment variable Variable lists.
 func (s *Set) AddEnv() error {
 	listed, err := Parse(os.Getenv(Variable))
 	if err != nil {

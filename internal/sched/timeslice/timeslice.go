@@ -8,13 +8,14 @@ package timeslice
 const (
 	// IdleLeast is the shortest pause that ends a slice.
 	IdleLeast int64 = 1e6
-	idleShare int64 = 16 // a long slice tolerates this fraction of its length instead
+	idleShare int64 = 16 // a long slice ends only after a pause of 1/idleShare of its length
 
 	shortest, longest int64 = 5e6, 250e6
-	noticed           int64 = 40e6 // beyond this wait a slice grows more slowly
+	noticed           int64 = 40e6 // users notice a longer wait, so beyond it a slice grows more slowly
 )
 
-// Length is how long a slice lasts where a hand-over takes so long: eight quick ones, or at least two slow ones.
+// Length returns how long a slice lasts if a hand-over takes handOver: eight times as long, or less for slow
+// hand-overs, within fixed bounds.
 func Length(handOver int64) int64 {
 	return max(shortest, min(8*handOver, noticed+2*handOver, longest))
 }
@@ -23,7 +24,7 @@ func Length(handOver int64) int64 {
 type Slice struct {
 	until int64
 	used  int64
-	idle  int64 // after used, at which it ends early
+	idle  int64 // the slice ends early if this much time passes after used
 }
 
 // Begin starts a slice. lag is the pause that the caller sees between two uses even if the holder is busy, such as a
@@ -33,7 +34,7 @@ func Begin(now, handOver, lag int64) Slice {
 	return Slice{until: now + length, used: now, idle: max(IdleLeast, length/idleShare) + lag}
 }
 
-// Use notes that the holder was at work at some time.
+// Use records that the holder was active at time at.
 func (s *Slice) Use(at int64) { s.used = at }
 
 // Extended returns the slice with a later limit.
