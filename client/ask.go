@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
@@ -82,4 +83,22 @@ func (c *Client) Cluster() string { return c.ses.Cluster() }
 // Do sends a request of which the client itself knows nothing, and again to each new leader.
 func Do(ctx context.Context, c *Client, request, reply wire.Message) error {
 	return c.ses.Do(ctx, request, reply, nil)
+}
+
+// settle waits until the master knows all async operations that name n.
+func (c *Client) settle(ctx context.Context, n *node) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.proto.AwaitLogged(ctx)
+}
+
+// ask is session.Do for a request about the inode, after the master has logged its creation.
+func (n *node) ask(ctx context.Context, req, reply wire.Message, install func(*session.Call, error)) error {
+	n.mu.Lock()
+	err := n.proto.AwaitMade(ctx)
+	n.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return n.c.ses.Do(ctx, req, reply, install)
 }

@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mount/fileproto"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/test/rig/latency"
 	"github.com/varvefs/varve/wire"
 )
@@ -24,11 +25,11 @@ func TestToolWaitsForAsyncOperations(t *testing.T) {
 		mode = (mode + 1) % 0o100
 		_, err := c.SetAttr(bg, top, wire.SetAttr{Valid: wire.SetMode, Mode: 0o700 + mode})
 		noError(t, err)
-		_, before := c.early.progress()
+		_, before := c.async.progress()
 		asked := c.now()
 		_, err = c.Ask(bg, inner, wire.AskPaths, fmt.Appendf(nil, `{"ino":%d}`, inner))
 		noError(t, err)
-		if _, open := c.early.progress(); open > 0 && c.now()-asked < int64(tellPatience) {
+		if _, open := c.async.progress(); open > 0 && c.now()-asked < int64(tellPatience) {
 			t.Fatalf("the question has overtaken %d operations", open)
 		} else if before > 0 && open == 0 {
 			decided++
@@ -48,7 +49,7 @@ func TestTrashQuestionStaysBehindRemovalInAnOutage(t *testing.T) {
 	noError(t, err)
 	top := alone(t, c, "top")
 	_, err = c.Make(ctx, wire.Make{Parent: top, Name: "gone", What: inode.FIFO, Mode: 0o600})
-	noError(t, err, c.early.drain(ctx))
+	noError(t, err, c.async.drain(ctx))
 	cl.StopMaster()
 	noError(t, c.Remove(ctx, top, "gone", false))
 	answer := make(chan string, 1)
@@ -74,7 +75,7 @@ func TestOutageUsesUpNoPatience(t *testing.T) {
 	ctx, stop := context.WithTimeout(bg, latency.Hang)
 	defer stop()
 	top := alone(t, c, "top")
-	noError(t, c.early.drain(ctx))
+	noError(t, c.async.drain(ctx))
 	cl.StopMaster()
 	defer holdChange(c, top)()
 	told := make(chan error, 1)
@@ -93,18 +94,18 @@ func TestLaterChangesDoNotCountForAnOpenOne(t *testing.T) {
 	ctx, stop := context.WithTimeout(bg, latency.Hang)
 	defer stop()
 	top := alone(t, c, "top")
-	noError(t, c.early.drain(ctx))
+	noError(t, c.async.drain(ctx))
 	defer holdChange(c, top)()
 	began, told := c.now(), make(chan error, 1)
 	go func() { told <- c.tellAsync(ctx) }()
-	before, _ := c.early.progress()
+	before, _ := c.async.progress()
 	for i := 0; len(told) == 0; i++ {
 		mkdir(t, c, top, fmt.Sprint(i))
 		time.Sleep(20 * time.Millisecond)
 	}
 	noError(t, <-told)
 	noError(t, ctx.Err())
-	after, open := c.early.progress()
+	after, open := c.async.progress()
 	if waited := time.Duration(c.now() - began); waited < tellPatience || after+open == before+1 {
 		t.Errorf("it has waited for %v, while %d later changes ended", waited, after-before)
 	}
@@ -121,7 +122,7 @@ func TestToolStaysBehindChangeInGracePeriod(t *testing.T) {
 	top := alone(t, c, "top")
 	middle := mkdir(t, c, top, "old")
 	inner := mkdir(t, c, middle, "inner")
-	noError(t, c.early.drain(ctx))
+	noError(t, c.async.drain(ctx))
 	cl.connect(func(c *Config) { c.Masters = []string{p.ln.Addr().String()} }) // so new that it may hold anything
 	p.part(true)
 	defer p.heal()
@@ -136,7 +137,7 @@ func TestToolStaysBehindChangeInGracePeriod(t *testing.T) {
 	}()
 	eventually(t, "the mount has reached the new leader", func() bool { return c.ses.Opens() > opens })
 	time.Sleep(2*tellPatience + time.Second)
-	if _, open := c.early.progress(); open == 0 {
+	if _, open := c.async.progress(); open == 0 {
 		t.Error("the rename has not waited for the missing mount")
 	}
 	p.heal()
@@ -147,12 +148,12 @@ func TestToolStaysBehindChangeInGracePeriod(t *testing.T) {
 
 // holdChange puts a change in flight that no master gets. Nothing else may be in line.
 func holdChange(c *Client, dir inode.Ino) (answer func()) {
-	a := &change{install: func(*session.Call, error) {}}
+	a := &nameproto.Change{Install: func(fileproto.Call, error) {}}
 	a.Req = &wire.SetAttr{Ino: dir}
-	c.early.mu.Lock()
-	defer c.early.mu.Unlock()
-	c.early.queue.Add(a)
-	c.early.queue.Next()
-	c.early.queue.Next() // it has left
-	return func() { c.early.finish(a, nil, nil) }
+	c.async.mu.Lock()
+	defer c.async.mu.Unlock()
+	c.async.queue.Add(a)
+	c.async.queue.Next()
+	c.async.queue.Next() // it has left
+	return func() { c.async.finish(a, nil, nil) }
 }

@@ -32,7 +32,7 @@ func repeat[Reply any](o orders, what string, args any, between func()) (replies
 	ctx, stop := context.WithTimeout(bg, latency.Hang)
 	defer stop()
 	text, err := json.Marshal(args)
-	noError(o.t, err, o.early.drain(ctx))
+	noError(o.t, err, o.async.drain(ctx))
 	req, err := questionOf(what, text)
 	noError(o.t, err)
 	// No request ID may be confirmed behind that of the order, which would still be waiting.
@@ -102,7 +102,7 @@ func (tc trashOrder) check(t *testing.T) (decided bool) {
 		if tc.renamed && i == tc.versions-1 {
 			noError(t, o.Rename(bg, inode.Root, "gone", inode.Root, "other", 0))
 		} else {
-			noError(t, o.Remove(bg, inode.Root, "gone", tc.kind == inode.Dir), o.early.drain(bg))
+			noError(t, o.Remove(bg, inode.Root, "gone", tc.kind == inode.Dir), o.async.drain(bg))
 		}
 	}
 	args := wire.TrashWorkArgs{Ino: uint64(inode.Root), Paths: []string{"gone"}}
@@ -180,11 +180,11 @@ func TestOrderBehindManyChangesIsExecutedOnce(t *testing.T) {
 	o := newOrders(t)
 	for i := range 3 {
 		o.make(inode.Root, fmt.Sprint(i), inode.Dir, 0o755)
-		noError(t, o.early.drain(bg))
+		noError(t, o.async.drain(bg))
 	}
 	o.ses.Number(&wire.SetAttr{})
 	o.make(inode.Root, "last", inode.Dir, 0o755)
-	noError(t, o.early.drain(bg))
+	noError(t, o.async.drain(bg))
 	args := fmt.Appendf(nil, `{"action":%q,"name":"2","to":"a","once":{"Seq":1}}`, wire.ClassCopy)
 	for range 2 {
 		noError(t, o.ses.Do(bg, &wire.Admin{What: wire.AskEditClass, Args: args}, &wire.AdminReply{}, nil))

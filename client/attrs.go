@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -94,7 +95,7 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 	}
 	if !n.regroups(ctx, &set) {
 		if out, ok := c.setEarly(ctx, n, &set); ok {
-			c.early.persist(ctx, n)
+			c.async.persist(ctx, n)
 			return out, nil
 		}
 	}
@@ -113,7 +114,7 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 		c.spaceFreed()
 		return out, nil
 	}
-	err = c.early.ask(ctx, n.attrChange(&set, &out))
+	err = c.proto.Ask(ctx, n.proto.AttrChange(&set, (*nameproto.Entry)(&out)))
 	n.missing(err)
 	if err != nil {
 		return Node{}, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -17,10 +16,9 @@ const tellPatience = 2 * time.Second
 // open for tellPatience with a leader at work: they may wait for a mount that waits for the caller. A failover does not
 // count, for a question that went to the next leader together with the changes could overtake them.
 func (c *Client) tellAsync(ctx context.Context) error {
-	pending := c.early.sofar(c.early.queue.Pending)
+	pending := c.async.sofar(c.async.queue.Pending)
 	for patience, served := tellPatience/10, uint64(0); ; patience = tellPatience {
-		until := c.now() + int64(patience)
-		if err := c.awaitAsync(ctx, func() bool { return pending() && c.now() < until }); err != nil || !pending() {
+		if open, err := c.async.await(ctx, patience, pending); err != nil || !open {
 			return err
 		}
 		// Unlike a ping, this waits for a new leader's grace period, as changes do. Yes or no does not matter.
@@ -44,23 +42,8 @@ func (c *Client) awaitRemovals(ctx context.Context) error {
 		bounded, stop = context.WithTimeout(ctx, t)
 		defer stop()
 	}
-	if err := c.awaitAsync(bounded, c.early.sofar(c.early.queue.Discarding)); err != nil {
+	if _, err := c.async.await(bounded, 0, c.async.sofar(c.async.queue.Discarding)); err != nil {
 		return err
 	}
 	return c.tellAsync(ctx)
-}
-
-// awaitAsync hurries the early changes for as long as pending says.
-func (c *Client) awaitAsync(ctx context.Context, pending func() bool) error {
-	for wait := time.Millisecond; pending(); wait = min(wait+wait/8, drainLongest) {
-		c.early.push()
-		switch {
-		case c.sleep(ctx, wait):
-		case ctx.Err() != nil:
-			return caller.Error(ctx)
-		default:
-			return caller.Ended(c.ctx)
-		}
-	}
-	return nil
 }

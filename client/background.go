@@ -6,14 +6,15 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/internal/mount/lifecycle"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/status"
 )
 
 const (
-	tick       = 100 * time.Millisecond
-	batchFiles = 1024 // of one Commit
-	freshMost  = 8192 // nodes in the background above which closed files keep no lease
-	restDelay  = 1e9  // ns for which a file that rests is not looked at
+	tick      = 100 * time.Millisecond
+	freshMost = 8192 // nodes in the background above which closed files keep no lease
+	restDelay = 1e9  // ns for which a file that rests is not looked at
 )
 
 // queue puts a node among those with something to do in the background. mu of
@@ -81,6 +82,19 @@ func (c *Client) background() {
 	}
 }
 
+// longestPause is between two sweeps of sweepUntil that has waited for long, mostly because servers are away.
+const longestPause = 20 * time.Millisecond
+
+// sweepUntil sweeps more often than the background, until done holds; false: ctx or the client is over first.
+func (c *Client) sweepUntil(ctx context.Context, pressed bool, done func() bool) bool {
+	for pause := time.Millisecond / 2; !done(); pause = min(pause+pause/8, longestPause) {
+		if c.sweep(pressed); !c.sleep(ctx, pause) {
+			return false
+		}
+	}
+	return true
+}
+
 // sweep looks once at every node with something to do that does not rest.
 func (c *Client) sweep(pressed bool) {
 	c.taskMu.Lock()
@@ -127,7 +141,7 @@ func (c *Client) sweep(pressed bool) {
 		c.spawn(func() { c.hardenBatch(weak) })
 	}
 	for len(idle) > 0 {
-		k := min(len(idle), batchFiles)
+		k := min(len(idle), nameproto.CommitFiles)
 		batch := idle[:k]
 		idle = idle[k:]
 		if !c.spawn(func() { c.commitBatch(batch) }) {
@@ -140,22 +154,22 @@ func (c *Client) sweep(pressed bool) {
 func (d *fileData) look(pressed, crowded bool) writeback.Need {
 	n := d.n
 	closing := n.c.finishing()
-	if n.dead {
+	if n.life.Freed() {
 		n.forgetCached()
 		if d.Discard() {
 			return writeback.NeedNothing
 		}
 		return writeback.NeedTime
 	}
-	if n.making && d.Pending() {
+	if n.proto.Making() && d.Pending() {
 		return writeback.NeedTime
 	}
 	now := n.c.now()
 	d.memory.setCoded(d.Codes()) // the lease may have come after the last write
 	d.Waiting(now, n.c.waiting)
 	return d.Look(now, writeback.View{
-		W: n.holdsW(), Frozen: n.caps.Barred(), Doomed: n.limbo && !closing, Closed: n.proto.Closed() && n.caps.Revocations() == 0,
-		Pressed: pressed, Hurried: crowded || closing || n.inTrash(),
+		W: n.holdsW(), Frozen: n.caps.Barred(), Doomed: n.life.State() == lifecycle.MaybeFreed && !closing, Closed: n.proto.Closed() && n.caps.Revocations() == 0,
+		Pressed: pressed, Hurried: crowded || closing || n.life.Trashed(),
 	})
 }
 
@@ -196,7 +210,7 @@ func (c *Client) alone(n *node, flush bool) {
 // quiesce writes and commits everything, for Close.
 func (c *Client) quiesce(ctx context.Context) error {
 	settled := c.writeAll(ctx)
-	switch _, changes := c.early.progress(); {
+	switch _, changes := c.async.progress(); {
 	case c.closeErr.Load() != nil: // what failed before was for Sync and Flush to tell
 		return *c.closeErr.Load()
 	case c.ctx.Err() != nil:

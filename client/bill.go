@@ -138,7 +138,7 @@ func (n *node) settle() {
 	}
 	b := &n.data.bill
 	var length, stored uint64
-	if !n.dead {
+	if !n.life.Freed() {
 		length = n.attr.Size - min(n.attr.Size, n.data.Known())
 		stored = length + b.pages.untold()
 	}

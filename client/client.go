@@ -19,6 +19,7 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/fileproto"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/internal/net/health"
 	"github.com/varvefs/varve/internal/net/routes"
 	"github.com/varvefs/varve/internal/sched/optim"
@@ -53,7 +54,7 @@ type Client struct {
 	policy    policy
 	throttle  throttle
 	ses       *session.Session
-	proto     fileproto.Mount
+	proto     nameproto.Mount
 	table     *table
 	shedding  sync.Mutex // held while R and D go back unasked; taken after pager.mu, and before all other locks
 	pager     cachePager
@@ -70,7 +71,7 @@ type Client struct {
 	batches   chan struct{} // Commits in work
 	surveys   int64         // questions at a time about the holes of one file
 	locks     atomic.Uint64 // last token of a waiting lock
-	early     *early
+	async     *asyncOps
 	small     smallFiles
 	losses    mountLosses
 	prefetch  prefetcher
@@ -78,7 +79,6 @@ type Client struct {
 	accounts  *accounts
 	unwritten atomic.Int64 // files that were made since the last write
 	spares    int64        // sparesMost, but in tests
-	bins      atomic.Bool  // the master has put something into the trash
 
 	asyncWindow atomic.Int64 // operations that may be open under a limit; 0: there is none
 	shareNot    atomic.Int64 // until then the cluster is not asked to share chunks
@@ -103,13 +103,6 @@ type Client struct {
 
 	taskMu sync.Mutex
 	tasks  map[*node]int64 // with something to do in the background, and from when on
-
-	laterMu  sync.Mutex
-	released map[inode.Ino]struct{} // no longer open here, to be told
-
-	// removals is read-locked by each call that may take the last name of a file. An async link, which the master would
-	// then refuse, only tries to lock it.
-	removals sync.RWMutex
 
 	connected atomic.Uint64 // see dircache.Host
 
@@ -154,7 +147,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	most := limits.For(cfg.Machine, cfg.limits())
 	c := &Client{
 		cfg: cfg, log: cfg.Log, met: newCounters(cfg.Metrics), start: time.Now(),
-		budget: newBudget(most.WriteBuffer), batches: make(chan struct{}, most.Commits), surveys: most.Surveys, tasks: make(map[*node]int64), released: make(map[inode.Ino]struct{}),
+		budget: newBudget(most.WriteBuffer), batches: make(chan struct{}, most.Commits), surveys: most.Surveys, tasks: make(map[*node]int64),
 		atimes: atimes{m: make(map[inode.Ino]int64)}, atimeTrust: atimeTrust, spares: sparesMost,
 	}
 	c.keys, c.state = keys, state
@@ -162,7 +155,8 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		id.c = c
 	}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.proto = fileproto.Mount{Host: host{c}, Life: c.ctx, Log: c.log, Patience: c.patience(), Disabled: cfg.disabled}
+	c.proto.Host = host{c}
+	c.proto.Mount = fileproto.Mount{Host: host{c}, Life: c.ctx, Log: c.log, Patience: c.patience(), Disabled: cfg.disabled}
 	c.readOnly.Store(cfg.ReadOnly)
 	c.policy.init(c)
 	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)
@@ -204,7 +198,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	}
 	if err != nil {
 		c.stop()
-		c.early.close(!state.Inherited())
+		c.async.close(!state.Inherited())
 		return nil, err
 	}
 	c.openMarks(!inherited)
@@ -222,9 +216,9 @@ func (c *Client) startWorkers() {
 	c.spawn(c.releaser)
 	c.spawn(c.tellAtimes)
 	c.spawn(c.tellSizes)
-	c.spawn(c.early.send)
-	c.spawn(c.early.syncDeferred)
-	c.spawn(c.early.giveBackIdle)
+	c.spawn(c.async.send)
+	c.spawn(c.async.syncDeferred)
+	c.spawn(c.async.giveBackIdle)
 	c.spawn(c.giveBackCached)
 }
 
@@ -324,7 +318,7 @@ func (c *Client) Close(ctx context.Context) error {
 			"err", e)
 	}
 	c.stop()
-	c.early.close(e == nil)
+	c.async.close(e == nil)
 	return err
 }
 

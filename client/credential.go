@@ -126,10 +126,10 @@ func (c *Client) LockedOut() error {
 // that are not durable.
 func (id *identity) unwritten() (changes uint64, files int) {
 	c := id.c
-	_, changes = c.early.progress()
+	_, changes = c.async.progress()
 	for _, n := range c.table.all() {
 		n.mu.Lock()
-		if !n.dead && n.data != nil && (n.dirty() && n.data.Pending() || n.data.Undelivered()) {
+		if !n.life.Freed() && n.data != nil && (n.dirty() && n.data.Pending() || n.data.Undelivered()) {
 			files++
 		}
 		n.mu.Unlock()
@@ -143,7 +143,7 @@ func (id *identity) close() error {
 	c := id.c
 	c.stop()
 	changes, files := id.unwritten()
-	c.early.close(changes == 0 && files == 0)
+	c.async.close(changes == 0 && files == 0)
 	if changes == 0 && files == 0 {
 		return nil
 	}

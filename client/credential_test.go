@@ -125,7 +125,7 @@ func TestLockedOut(t *testing.T) {
 	_, errs["lookup"] = cl.Lookup(bg, cl.Root(), "f")
 	_, errs["getattr"] = cl.GetAttr(bg, f.n.ino)
 	_, _, errs["create"] = cl.Create(bg, wire.Make{Parent: cl.Root(), Name: "g", Mode: 0o644}, syscall.O_RDWR)
-	cl.early.reserve(1) // as if it had been under way
+	cl.async.reserve(1) // as if it had been under way
 	errs["close"] = cl.Close(bg)
 	_, errs["a new client"] = Connect(bg, Config{Credential: file})
 	for what, err := range errs {
@@ -179,7 +179,7 @@ func TestIntentsNeedTheirCredential(t *testing.T) {
 	}
 	own.stop()
 	own.closing.Store(true)
-	own.early.close(false)
+	own.async.close(false)
 	if err := session.Finish(bg, own.sessionConfig(), left, nil); err != nil {
 		t.Error(err)
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -27,7 +28,7 @@ func (c *Client) patienceToDeliver() time.Duration {
 // is open and being written goes on as usual. It promises nothing: SyncAll does.
 func (c *Client) Deliver(ctx context.Context) {
 	names, stop := context.WithTimeout(ctx, c.patienceToDeliver())
-	err := c.early.drain(names)
+	err := c.async.drain(names)
 	if err == nil {
 		c.sendAtimes(names)
 	}
@@ -35,7 +36,7 @@ func (c *Client) Deliver(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	c.deliver(ctx, false, c.undelivered(false))
+	c.deliver(ctx, false, c.busy())
 }
 
 // Inform has the master know what a tool may ask it about an inode: of a file alone or, of a directory, what
@@ -43,18 +44,14 @@ func (c *Client) Deliver(ctx context.Context) {
 func (c *Client) Inform(ctx context.Context, ino inode.Ino) {
 	n := c.table.find(ino)
 	if n != nil && n.kind() == inode.File {
-		if n.hasten(true) {
-			c.deliver(ctx, true, []*node{n})
-		} else {
-			n.unpin()
-		}
+		c.deliver(ctx, true, []*node{n})
 		return
 	}
 	if n != nil {
 		n.unpin()
 	}
-	if c.early.drain(ctx) == nil {
-		c.deliver(ctx, true, c.undelivered(true))
+	if c.async.drain(ctx) == nil {
+		c.deliver(ctx, true, c.busy())
 	}
 }
 
@@ -64,46 +61,23 @@ func (n *node) kind() inode.Kind {
 	return n.attr.Kind
 }
 
-// deliver waits for these files, which are pinned until then; leases: as in hasten.
+// deliver waits until hasten has nothing to do for some files, and unpins them. It gives up when none gets on.
 func (c *Client) deliver(ctx context.Context, leases bool, left []*node) {
 	last, best := time.Now(), len(left)
-	for wait := time.Millisecond; len(left) > 0; wait = min(wait+wait/4, drainLongest) {
-		c.sweep(false)
-		if !c.sleep(ctx, wait) {
-			break
-		}
-		rest := left[:0]
-		for _, n := range left {
-			if n.hasten(leases) {
-				rest = append(rest, n)
-			} else {
+	c.sweepUntil(ctx, false, func() bool {
+		left = slices.DeleteFunc(left, func(n *node) bool {
+			done := !n.hasten(leases)
+			if done {
 				n.unpin()
 			}
-		}
-		left = rest
+			return done
+		})
 		if len(left) < best {
 			last, best = time.Now(), len(left)
-		} else if time.Since(last) > c.patienceToDeliver() {
-			break
 		}
-	}
-	for _, n := range left {
-		n.unpin()
-	}
-}
-
-// undelivered returns the files that deliver is about, pinned.
-func (c *Client) undelivered(leases bool) []*node {
-	list := c.busy()
-	rest := list[:0]
-	for _, n := range list {
-		if n.hasten(leases) {
-			rest = append(rest, n)
-		} else {
-			n.unpin()
-		}
-	}
-	return rest
+		return len(left) == 0 || time.Since(last) > c.patienceToDeliver()
+	})
+	unpinAll(left)
 }
 
 // hasten makes the background look at a closed file as if it had been closed long ago, and
@@ -116,11 +90,11 @@ func (n *node) hasten(leases bool) bool {
 		return false
 	}
 	leases = leases && d.Spare()
-	if n.dead || n.limbo || !d.Undelivered() && !leases {
+	if !n.life.KeepsWrites() || !d.Undelivered() && !leases {
 		return false
 	}
 	// The kernel tells the end of an open file some time after close(2) has returned.
-	if n.opens > 0 && n.unflushed() {
+	if n.life.Opens() > 0 && n.unflushed() {
 		return false
 	}
 	d.Hasten(n.c.now())

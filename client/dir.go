@@ -91,17 +91,6 @@ func (d *Dir) Ino() inode.Ino { return d.n.ino }
 // Parent is the directory that ".." is.
 func (d *Dir) Parent() inode.Ino { return d.parent }
 
-// movedTo notes what ".." of an inode is now, if it is a directory.
-func (c *Client) movedTo(ino, parent inode.Ino) {
-	n := c.table.get(ino)
-	defer n.unpin()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.dir != nil {
-		n.dir.parent = parent
-	}
-}
-
 // Close ends the use of the Dir.
 func (d *Dir) Close() error { return d.file.Close() }
 
@@ -280,7 +269,7 @@ func (d *Dir) nextRun(ctx context.Context, cookie uint64) (step dircache.Step, e
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if d.run, step = n.names().Run(d.run[:0], cookie); step == dircache.Await {
-		if err = n.awaitLogged(ctx); err == nil {
+		if err = n.proto.AwaitLogged(ctx); err == nil {
 			d.run, step = n.names().Run(d.run[:0], cookie)
 		}
 	}
@@ -295,7 +284,7 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 		}
 	}
 	d.n.mu.Lock()
-	bin := d.n.inTrash()
+	bin := d.n.life.Trashed()
 	d.n.mu.Unlock()
 	if bin {
 		if err := d.c.awaitRemovals(ctx); err != nil {

@@ -6,19 +6,18 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/dircache"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 )
 
 // dirState is what a node has beyond the attributes if it is a directory. It is guarded by node.mu.
 type dirState struct {
-	names  dircache.Dir
+	names  nameproto.Dir
 	kernel kernelNames
 
-	parent   inode.Ino // known under R; 0: it is not
-	refused  bool      // W was asked for in vain, and has not come since
-	lost     int64     // monotonic: when D was last revoked; 0: never
-	lastLink string    // the name that the last early Link has made; it may mean something else by now
-	passed   int64     // monotonic: when a listing last ended that had the attributes of its entries; 0: never
-	ahead    uint64    // the cookie after the last page that the prefetcher has listed
+	parent inode.Ino // known under R; 0: it is not
+	lost   int64     // monotonic: when D was last revoked; 0: never
+	passed int64     // monotonic: when a listing last ended that had the attributes of its entries; 0: never
+	ahead  uint64    // the cookie after the last page that the prefetcher has listed
 
 	quota  inode.Ino // the nearest directory with a quota, from this one upwards; 0: none
 	placed bool      // it is known, and stays so as long as W is held
@@ -35,7 +34,7 @@ type kernelNames struct {
 // directory returns the state of n as a directory. mu is held.
 func (n *node) directory() *dirState {
 	if n.dir == nil {
-		n.dir = &dirState{names: dircache.New(host{n.c}, &n.caps)}
+		n.dir = &dirState{names: nameproto.Dir{Dir: dircache.New(host{n.c}, &n.caps)}}
 	}
 	return n.dir
 }
@@ -43,7 +42,7 @@ func (n *node) directory() *dirState {
 // names returns the cached names of a directory for a use. mu is held.
 func (n *node) names() *dircache.Dir {
 	n.relied()
-	return &n.directory().names
+	return &n.directory().names.Dir
 }
 
 // lentSlack is by how many ns the TTL of a name may begin later in the kernel than here.

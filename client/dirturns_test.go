@@ -36,7 +36,7 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 		attempts++
 		name := fmt.Sprint(attempts)
 		mkdir(t, maker, maker.Root(), name)
-		noError(t, maker.early.drain(bg))
+		noError(t, maker.async.drain(bg))
 		file := cluster.credential(wire.CredentialArgs{Name: "c" + name, Path: new("/" + name)})
 		clients := []*Client{cluster.connect(func(cfg *Config) { cfg.Masters, cfg.Key, cfg.Credential = nil, nil, file })}
 		for range len(unasked) - 1 {
@@ -96,7 +96,7 @@ func TestChangesOfOneNameFollowEachOther(t *testing.T) {
 	dir := alone(t, c, "d")
 	p := c.begin(dir)
 	defer p.unpin()
-	noError(t, p.lockName(bg, "x")) // as the first create has
+	noError(t, p.proto.LockName(bg, "x")) // as the first create has
 	ctx, cancel := context.WithTimeout(bg, 20*time.Millisecond)
 	defer cancel()
 	other, err := c.Make(bg, wire.Make{Parent: dir, Name: "y", What: inode.File})
@@ -106,7 +106,7 @@ func TestChangesOfOneNameFollowEachOther(t *testing.T) {
 	if renamed := c.Rename(ctx, dir, "y", dir, "x", 0); made == nil || linked == nil || renamed == nil {
 		t.Fatalf("beside another change of the name: %v, %v, %v", made, linked, renamed)
 	}
-	p.unlockName("x")
+	p.proto.UnlockName("x")
 	noError(t, c.Rename(bg, dir, "y", dir, "x", 0))
 	noError(t, c.Rename(bg, dir, "x", dir, "x", 0))
 }

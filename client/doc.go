@@ -7,19 +7,18 @@
 //
 //	the client        api.go client.go session.go background.go waits.go ask.go memory.go metrics.go activity.go
 //	access control    credential.go keys.go exports.go rule.go extra.go throttle.go
-//	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
+//	inodes            node.go cond.go table.go host.go owner.go attrs.go sets.go atime.go xattr*.go
 //	                  resized.go
-//	capabilities      rights.go recall.go glimpse.go notify.go pages.go claim.go linkclaims.go idle.go cached.go shed.go
+//	capabilities      rights.go recall.go glimpse.go notify.go pages.go idle.go cached.go shed.go
 //	                  revalidate.go
-//	names             names.go dir.go dircache.go prefetch*.go make.go link.go remove.go rename.go trash.go
-//	                  snapdir.go namelock.go whiteout.go
-//	async operations  early.go await.go unlogged.go numbers.go intentfile.go resume.go
+//	names             names.go dir.go dircache.go prefetch*.go make.go changes.go snapdir.go
+//	async operations  async.go await.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go lossreport.go lostnames.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go splitwrite.go epoch.go
 //	chunkservers      health.go routes.go
-//	fsync and close   syncorders.go syncmany.go mountloss.go publish.go deliver.go receive.go shutdown.go
+//	fsync and close   syncorders.go syncmany.go mountloss.go deliver.go receive.go shutdown.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go
 //
 // # What is kept here, and by what right
@@ -35,7 +34,8 @@
 // Grants and revocations are noted in the order in which the master sent them. For each
 // revocation a goroutine then waits for the uses that have begun, sends and commits what was written under W,
 // makes the kernel forget, and answers. These sequences, and those of acquiring, committing, fsync and truncation, stand
-// in package internal/mount/fileproto, which the simulation runs too; host.go and owner.go connect it.
+// in package internal/mount/fileproto, and those that change names and release inodes in internal/mount/nameproto. The
+// simulation runs both; host.go and owner.go connect them.
 //
 // What the kernel keeps is taken back through Notifier. The kernel may want a request
 // answered first that waits for a capability, and so for another mount, which may wait for our
@@ -67,8 +67,8 @@
 //
 // # Locks
 //
-// Order: cachePager.mu and Client.shedding; names (namelock.go) and Client.removals, which last for a call; mountLosses.mu.
-// Then node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, prefetcher.mu,
+// Order: cachePager.mu and Client.shedding; the locks of names in package nameproto, which last for a call; mountLosses.mu.
+// Then node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, nameproto.Mount.mu, smallFiles.mu, prefetcher.mu,
 // inactive.mu, Client.runMu and the locks of packages session, reader and servers, none of which is held while another of them is taken, but
 // for table.mu before activeSet.mu, prefetcher.mu and cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
 // servers, and lender.mu before Client.runMu. No two nodes' mu are held together.

@@ -30,9 +30,9 @@ func alone(t *testing.T, c *Client, name string) inode.Ino {
 		if err := c.Remove(bg, d, "first", false); err != nil {
 			t.Fatal(err)
 		}
-		c.early.mu.Lock()
-		defer c.early.mu.Unlock()
-		return len(c.early.numbers.left) > lotLeast/2 && c.met.early.Get() > 0
+		c.async.mu.Lock()
+		defer c.async.mu.Unlock()
+		return len(c.async.numbers.left) > lotLeast/2 && c.met.early.Get() > 0
 	})
 	return d
 }
@@ -88,7 +88,7 @@ func TestFirstChangeIsEarly(t *testing.T) {
 func crash(c *Client) {
 	c.closing.Store(true)
 	c.stop()
-	c.early.close(false)
+	c.async.close(false)
 }
 
 // changes does one of everything in directory d and returns what is there then.
@@ -372,7 +372,7 @@ func TestTwiceMounted(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "intents")
 	own := func(cfg *Config) { cfg.Intents = path }
 	a, b := cl.connect(own), cl.connect(own)
-	if !a.early.wanted() || !b.early.wanted() {
+	if !a.async.wanted() || !b.async.wanted() {
 		t.Fatal("one has no intent log")
 	}
 	dirA, dirB := alone(t, a, "a"), alone(t, b, "b")
@@ -384,8 +384,8 @@ func TestTwiceMounted(t *testing.T) {
 	next := cl.connect(own)
 	wantChanges(t, next, dirA, namesA)
 	wantChanges(t, next, dirB, namesB)
-	if third := cl.connect(own); third.early.file.copy.Path != path+".1" {
-		t.Errorf("%s is made although a finished log is free", third.early.file.copy.Path)
+	if third := cl.connect(own); third.async.file.copy.Path != path+".1" {
+		t.Errorf("%s is made although a finished log is free", third.async.file.copy.Path)
 	}
 }
 
@@ -500,11 +500,11 @@ func TestEarlyForeignNumbers(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	a := cl.connect(nil)
 	d := alone(t, a, "d")
-	a.early.mu.Lock()
-	for i := range a.early.numbers.left {
-		a.early.numbers.left[i] += 1 << 50
+	a.async.mu.Lock()
+	for i := range a.async.numbers.left {
+		a.async.numbers.left[i] += 1 << 50
 	}
-	a.early.mu.Unlock()
+	a.async.mu.Unlock()
 	made := func(name string) {
 		t.Helper()
 		if _, err := a.Make(bg, wire.Make{Parent: d, Name: name, What: inode.FIFO, Mode: 0o600}); err != nil {
@@ -521,7 +521,7 @@ func TestEarlyForeignNumbers(t *testing.T) {
 		list(t, a, d) // who knows all names of a directory may change them early
 		return a.met.early.Get() > before+3
 	})
-	if err := a.early.drain(bg); err != nil {
+	if err := a.async.drain(bg); err != nil {
 		t.Fatal(err)
 	}
 	if got := list(t, cl.connect(nil), d); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
@@ -545,7 +545,7 @@ func TestOtherNameShowsChange(t *testing.T) {
 		if err == nil {
 			_, err = a.Make(bg, wire.Make{Parent: d, Name: "new " + name, What: inode.FIFO})
 		}
-		if err = errors.Join(err, f.Close(), a.early.drain(bg)); err != nil {
+		if err = errors.Join(err, f.Close(), a.async.drain(bg)); err != nil {
 			t.Fatal(err)
 		}
 		before := attr(t, b, f.Ino())
@@ -569,7 +569,7 @@ func TestLinkInPlaceIsEarly(t *testing.T) {
 	}
 	defer f.Close()
 	_, err = a.Link(bg, f.Ino(), d, "final")
-	if err = errors.Join(err, a.early.drain(bg)); err != nil {
+	if err = errors.Join(err, a.async.drain(bg)); err != nil {
 		t.Fatal(err)
 	}
 	before := a.met.early.Get()
@@ -650,7 +650,7 @@ func TestDrainIsLast(t *testing.T) {
 	alone(t, c, "d")
 	f := create(t, c, "f")
 	defer f.Close()
-	if err := c.early.drain(bg); err != nil {
+	if err := c.async.drain(bg); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.SetXattr(bg, f.Ino(), "user.a", nil, 0, false); err != nil {
@@ -661,7 +661,7 @@ func TestDrainIsLast(t *testing.T) {
 	n.mu.Lock() // the answer cannot be taken
 	ctx, cancel := context.WithTimeout(bg, 200*time.Millisecond)
 	defer cancel()
-	err := c.early.drain(ctx)
+	err := c.async.drain(ctx)
 	n.mu.Unlock()
 	if err == nil {
 		t.Error("a change is left")

@@ -133,10 +133,10 @@ func TestIntentsUnderExports(t *testing.T) {
 	create(t, killed, "f")
 	killed.stop()
 	killed.closing.Store(true)
-	killed.early.close(false)
+	killed.async.close(false)
 	next := c.keyless(func(cfg *Config) { cfg.Intents = intents })
-	if _, err := next.Lookup(bg, next.Root(), "f"); err != nil || next.early.file == nil {
-		t.Errorf("with the intent log %v: %v", next.early.file, err)
+	if _, err := next.Lookup(bg, next.Root(), "f"); err != nil || next.async.file == nil {
+		t.Errorf("with the intent log %v: %v", next.async.file, err)
 	}
 	if list, err := c.admin().Exports(bg); err != nil || list.Exports[0].Mounts != 1 {
 		t.Errorf("%+v, %v", list, err)
@@ -189,7 +189,7 @@ func TestLimitsOfAnExport(t *testing.T) {
 	_, errs["link"] = cl.Link(bg, ino, root, "l")
 	_, errs["O_TRUNC"] = cl.OpenFile(bg, ino, syscall.O_WRONLY|syscall.O_TRUNC)
 	_, errs["read"] = open(t, cl, "c").ReadAt(bg, make([]byte, 1), 0)
-	if err := cl.early.drain(bg); err != nil {
+	if err := cl.async.drain(bg); err != nil {
 		t.Fatal(err)
 	}
 	for what, m := range map[string]wire.Message{

@@ -26,16 +26,13 @@ func (c *Client) SetExtra(ctx context.Context, ino inode.Ino, set, reset inode.E
 	return err
 }
 
-// guarded says whether the flags may have a say in changes of the inode's attributes and names. mu is held.
-func (n *node) guarded() bool { return n.attr.Extra&inode.Guards != 0 }
-
 // mayOpen says whether the file can be opened with these flags of open(2). mu is held, and R.
 func (n *node) mayOpen(flags uint32) error {
 	cuts := flags&syscall.O_TRUNC != 0
 	switch changes := cuts || flags&syscall.O_ACCMODE != syscall.O_RDONLY; {
-	case changes && (n.ino.ReadOnly() || n.inTrash() && !n.keptOpen()):
+	case changes && (n.ino.ReadOnly() || n.life.Trashed() && !n.life.KeptOpen()):
 		return status.ReadOnly
-	case changes && n.guarded() && !n.attr.Extra.MayOpen(flags&syscall.O_APPEND != 0, cuts):
+	case changes && n.attr.Extra&inode.Guards != 0 && !n.attr.Extra.MayOpen(flags&syscall.O_APPEND != 0, cuts):
 		return status.Perm
 	}
 	return nil

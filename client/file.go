@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
@@ -84,58 +83,31 @@ func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*Fi
 	return f, nil
 }
 
-// enterToOpen returns with mu held when the inode may be counted as open: R is
-// held, so that the master asks here before it frees an inode without names,
-// and nothing is on its way that tells the master it is not open.
+// enterToOpen returns with mu held when the inode may be counted as open. After an error mu is not held.
 func (n *node) enterToOpen(ctx context.Context) error {
-	err := n.enterSettled(ctx)
-	if err == nil && n.orphan && n.opens == 0 && !n.held { // it lives for other mounts
+	n.mu.Lock()
+	err := n.proto.AwaitOpenable(ctx)
+	if err != nil {
 		n.mu.Unlock()
-		return status.Errorf(status.Stale, "inode %d", n.ino)
 	}
 	return err
 }
 
-// enterSettled is enterToOpen that accepts an orphan of other mounts, too.
-func (n *node) enterSettled(ctx context.Context) error {
-	for {
-		n.mu.Lock()
-		if !n.caps.Shared() || n.phase(inode.S) != caps.Lent { // R would end a shared W, which does as well
-			if err := n.proto.Enter(ctx, inode.R); err != nil {
-				n.mu.Unlock()
-				return err
-			}
-			n.leave(inode.R)
-		}
-		if n.leaving == 0 {
-			return nil
-		}
-		n.c.early.push() // the removal of another of its names may be in the line
-		err := n.await(ctx)
-		n.mu.Unlock()
-		if err != nil {
-			return err
-		}
-	}
-}
-
 // open makes a File, which takes over one pin of n. mu is held.
 func (n *node) open(flags uint32) *File {
-	f := n.newFile(flags)
+	f := n.newFile(flags, n.life.Unheld())
 	f.saveOpen()
 	return f
 }
 
-// newFile is open without a record for a successor. mu is held.
-func (n *node) newFile(flags uint32) *File {
-	f := &File{c: n.c, n: n, flags: flags, cursor: lossCursor{seq: n.loss.seq}}
+// newFile is open without a record for a successor. late is File.WasRemoved. mu is held.
+func (n *node) newFile(flags uint32, late bool) *File {
+	f := &File{c: n.c, n: n, flags: flags, late: late, cursor: lossCursor{seq: n.loss.seq}}
 	f.keep = n.attr.Kind == inode.File && n.keepsPages()
-	f.late = n.unheld()
-	n.epoch.opening(n.opens == 0, n.known && !n.caps.Shared())
-	n.opens++
+	n.epoch.opening(n.life.Opens() == 0, n.known && !n.caps.Shared())
+	n.life.Open(late)
 	n.askedFor()
 	n.files.add(f)
-	n.limbo = false
 	if n.attr.Kind == inode.File {
 		f.memory = &n.file().memory
 	} else {
@@ -204,32 +176,18 @@ func (f *File) Close() error {
 	n.files.remove(f)
 	f.saveClose()
 	f.split.end(n)
-	n.dropOpen()
+	n.dropOpen(f.late)
 	n.mu.Unlock()
 	n.unpin()
 	return nil
 }
 
-// dropOpen takes back one count of opens. mu is held.
-func (n *node) dropOpen() {
-	if n.opens--; n.opens == 0 {
-		n.proto.EndSplit()
-		n.proto.LastClosed()
-		if n.data != nil {
-			n.data.Closed(n.c.now())
-		}
-		if n.orphan {
-			n.c.spaceFreed()
-			n.held = n.told && !n.dead && n.c.kernel() != nil
-			n.toLimbo()
-		} else if n.unflushed() {
-			n.data.Push()
-		}
-		if n.told || n.caps.Shared() {
-			n.c.releaseLater(n)
-		}
+// dropOpen ends one open of the inode. mu is held.
+func (n *node) dropOpen(late bool) {
+	if n.life.Orphaned() && n.life.Opens() == 1 {
+		n.c.spaceFreed()
 	}
-	n.cond.Broadcast()
+	n.proto.Close(late)
 }
 
 // WriteAt writes p at off. When it returns the bytes are here, in this client,
@@ -429,7 +387,7 @@ func (n *node) unflushed() bool { return n.data != nil && n.shut != n.data.Stamp
 // light says whether close(2) need not wait for what was written: it is little,
 // nothing has failed, and there is room in the file system. mu is held.
 func (n *node) light() bool {
-	return n.data != nil && !n.dead && n.c.early.wanted() && !n.c.space.scarce() && !n.c.budget.fuller(4) &&
+	return n.data != nil && !n.life.Freed() && n.c.async.wanted() && !n.c.space.scarce() && !n.c.budget.fuller(4) &&
 		!n.c.budget.backedUp() && n.data.Light()
 }
 

@@ -102,7 +102,7 @@ func (c *Client) tail(m *wire.ReadTail) *wire.TailReply {
 // none, the request has mostly brought R.
 func (n *node) openBesideWriter(ctx context.Context, flags uint32) (f *File) {
 	unused := func() bool {
-		return n.proto.Phase(inode.R) == caps.Absent && !n.holdsW() && n.leaving == 0 && !n.dead && !n.orphan &&
+		return n.proto.Phase(inode.R) == caps.Absent && !n.holdsW() && !n.life.Closing() && n.life.Reachable() &&
 			(n.data == nil || !n.data.Pending())
 	}
 	n.mu.Lock()
@@ -122,15 +122,18 @@ func (n *node) openBesideWriter(ctx context.Context, flags uint32) (f *File) {
 		if n.learn(&reply.Attr); !reply.Opened {
 			return
 		}
-		n.told = true
+		n.life.Hold()
 		if !k.Abandoned() && !n.known && unused() {
-			if n.attr = reply.Attr; n.mayOpen(flags) == nil {
+			if n.attr = reply.Attr; n.attr.Flags&inode.Trashed != 0 {
+				n.life.Learn(&n.attr)
+			}
+			if n.mayOpen(flags) == nil {
 				f = n.open(flags)
 				f.besideWriter = true
 				return
 			}
 		}
-		n.c.releaseLater(n)
+		n.proto.ReleaseLater()
 	})
 	return f
 }

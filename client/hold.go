@@ -2,14 +2,11 @@ package client
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/wire"
 )
 
 // LookupAndHold is Lookup in a directory outside the trash. Until release is called the inode counts as open: it can
@@ -51,7 +48,7 @@ func (c *Client) hold(ctx context.Context, ino inode.Ino) (release func(), err e
 		return nil, err
 	}
 	defer n.mu.Unlock()
-	if n.orphan || n.inTrash() {
+	if !n.life.Linked() {
 		n.unpin()
 		return nil, status.Errorf(status.Stale, "inode %d", ino)
 	}
@@ -60,11 +57,10 @@ func (c *Client) hold(ctx context.Context, ino inode.Ino) (release func(), err e
 
 // countOpen counts n as open until release, which takes over one pin. mu is held.
 func (n *node) countOpen() (release func()) {
-	n.opens++
-	n.limbo = false
+	n.life.Open(false)
 	return func() {
 		n.mu.Lock()
-		n.dropOpen()
+		n.dropOpen(false)
 		n.mu.Unlock()
 		n.unpin()
 	}
@@ -76,98 +72,32 @@ func (n *node) countOpen() (release func()) {
 func HoldRemoved(ctx context.Context, c *Client, ino inode.Ino) (release func(), err error) {
 	n := c.table.get(ino)
 	defer n.unpin()
-	if err := n.enterSettled(ctx); err != nil {
-		return nil, err
-	}
+	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.inTrash() && n.attr.Kind == inode.Dir { // it was made there
-		return nil, status.ReadOnly
-	}
-	if n.unheld() {
-		if err := n.askHold(ctx); err != nil {
-			return nil, err
-		}
+	if err := n.proto.HoldRemoved(ctx); err != nil {
+		return nil, err
 	}
 	return n.pin().countOpen(), nil
 }
 
-// askHold has the master hold the inode for this client. mu is held, and released meanwhile.
-func (n *node) askHold(ctx context.Context) error {
-	n.leaving++ // so that no Release overtakes it
-	n.mu.Unlock()
-	var reply wire.AttrReply
-	err := n.c.ses.Do(ctx, &wire.Hold{Ino: n.ino}, &reply, func(k *session.Call, err error) {
-		if err != nil {
-			return
-		}
-		n.c.installAttr(k, n.ino, &reply)
-		n.c.withNode(n.ino, func(n *node) {
-			n.held, n.told, n.linger = reply.Attr.Nlink == 0, true, n.c.now()+lingerTime
-			n.c.releaseLater(n)
-		})
-	})
+// frozen reports whether the inode may not be changed, because it is in a snapshot, or in the trash and not kept open.
+func (n *node) frozen() bool {
 	n.mu.Lock()
-	n.leaving--
-	n.cond.Broadcast()
-	return err
+	defer n.mu.Unlock()
+	return n.ino.ReadOnly() || n.life.Trashed() && !n.life.KeptOpen()
 }
 
-// keptOpen says whether the inode counts as open here since before it lost its last name, if it has. mu is held.
-func (n *node) keptOpen() bool {
-	return n.held || n.opens > 0 && (n.files.first == nil || !n.files.first.late)
-}
+const releaseEvery = 500 * time.Millisecond
 
-// unheld says whether the inode has lost its last name and is not kept open. Then the master forgets its W. mu is held.
-func (n *node) unheld() bool { return (n.orphan || n.inTrash()) && !n.keptOpen() }
-
-// kernel is a Notifier whose programs can refer to an inode without opening it.
-type kernel interface {
-	// Uses reports whether they do. Unless it is sure, the inode may only be cached.
-	Uses(ino inode.Ino) (uses, sure bool)
-}
-
-// kernel returns the Notifier if it is one, or nil.
-func (c *Client) kernel() kernel {
-	k, _ := c.notifier().(kernel)
-	return k
-}
-
-// lingerTime is for how many ns a file that was removed here stays held, if the kernel may merely have it cached under
-// a name that another mount has taken from it. A directory has only one name.
-const lingerTime = 60e9
-
-// lingers says whether the master is to hold an inode that loses a name here, although it is not open. The kernel can
-// tell only afterwards whether it is in use. mu is held.
-func (n *node) lingers() bool {
-	if n.c.kernel() == nil || n.inTrash() {
-		return false
-	}
-	last, trashed := !n.known || n.attr.Nlink <= 1, n.attr.Trash > 0 && n.c.bins.Load()
-	return n.attr.Kind == inode.Dir || last && !trashed
-}
-
-// keepForKernel follows a removal here that has left an orphan, which the master holds for this client. mu is held.
-func (n *node) keepForKernel() {
-	if n.c.kernel() == nil {
-		return
-	}
-	if n.held, n.linger = true, n.c.now()+lingerTime; n.attr.Kind == inode.Dir {
-		n.linger = math.MaxInt64
+// releaser tells the master of closed inodes, until the client is closed.
+func (c *Client) releaser() {
+	for c.sleep(c.ctx, releaseEvery) {
+		c.releaseAll()
 	}
 }
 
-// usedByKernel says whether an orphan has to stay held. Then what was written to it is sent. mu is held, and released
-// meanwhile.
-func (n *node) usedByKernel() bool {
-	k := n.c.kernel()
-	if k == nil || !n.held || n.opens > 0 || n.dead || n.inTrash() {
-		return false
+func (c *Client) releaseAll() {
+	if err := c.proto.Release(c.closing.Load()); err != nil {
+		c.warnOf(err, "release of closed files")
 	}
-	n.mu.Unlock()
-	uses, sure := k.Uses(n.ino)
-	n.mu.Lock()
-	if uses = uses && (sure || n.c.now() < n.linger); uses {
-		n.limbo = false
-	}
-	return uses
 }

@@ -18,8 +18,8 @@ const (
 
 // watch has W given back when it is not used, on a directory or what else no Commit will speak of. mu of the
 // node is held.
-func (e *early) watch(n *node) {
-	n.used = e.c.now()
+func (e *asyncOps) watch(n *node) {
+	n.proto.Changed = e.c.now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if _, known := e.alone[n]; !known {
@@ -29,7 +29,7 @@ func (e *early) watch(n *node) {
 
 // giveBackIdle gives back W on what has not been changed for a
 // while: should this mount die, others need not wait for its session to expire.
-func (e *early) giveBackIdle() {
+func (e *asyncOps) giveBackIdle() {
 	for e.c.sleep(e.c.ctx, idleEvery) {
 		e.giveBack(e.idle())
 	}
@@ -43,7 +43,7 @@ type returning struct {
 }
 
 // idle takes W from what is idle, and stops watching what has none.
-func (e *early) idle() (list []returning) {
+func (e *asyncOps) idle() (list []returning) {
 	e.mu.Lock()
 	watched := slices.Collect(maps.Keys(e.alone))
 	e.mu.Unlock()
@@ -70,21 +70,21 @@ func (e *early) idle() (list []returning) {
 
 // idle says whether W is held for nothing. crowded: so many are watched that closed files do not wait. mu is held.
 func (n *node) idle(crowded bool) bool {
-	if !n.holdsW() || n.caps.Shared() || n.early > 0 || n.caps.Used(inode.W) || n.caps.Revocations() > 0 {
+	if !n.holdsW() || n.caps.Shared() || n.proto.Async() || n.caps.Used(inode.W) || n.caps.Revocations() > 0 {
 		return false
 	}
 	if d := n.data; d != nil && d.gaveUp {
 		// The chunk may be unreadable until the master has recovered its lease, which it does when W is back.
 		return !d.Pending()
 	}
-	if n.attr.Kind == inode.File && (n.opens > 0 || n.data != nil && n.data.Pending()) {
+	if n.attr.Kind == inode.File && (n.life.Opens() > 0 || n.data != nil && n.data.Pending()) {
 		return false
 	}
-	return crowded && n.attr.Kind == inode.File || n.c.now()-n.used > idleAfter
+	return crowded && n.attr.Kind == inode.File || n.c.now()-n.proto.Changed > idleAfter
 }
 
 // giveBack tells the master.
-func (e *early) giveBack(list []returning) {
+func (e *asyncOps) giveBack(list []returning) {
 	if len(list) == 0 {
 		return
 	}

@@ -22,7 +22,7 @@ func (n *node) hasW() bool {
 func (n *node) age() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.used -= 2 * idleAfter
+	n.proto.Changed -= 2 * idleAfter
 }
 
 // TestQuestionBeforeRelease: a question that overtakes the Release of W finds it still lent. The mount must not take
@@ -37,11 +37,11 @@ func TestQuestionBeforeRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.age()
-	list := a.early.idle()
+	list := a.async.idle()
 	if _, err := a.lookup(bg, dir, "absent"); status.CodeOf(err) != status.NotFound {
 		t.Fatal(err)
 	}
-	a.early.giveBack(list)
+	a.async.giveBack(list)
 	if len(list) > 0 && n.hasW() {
 		t.Error("W is held that the master has got back")
 	}

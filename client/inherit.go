@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/mount/memtable"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -85,9 +86,9 @@ func (n *node) inheritFile(key memtable.Key, r *saved.File) *File {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.attr.Ino, n.attr.Kind = n.ino, inode.Kind(r.Kind)
-	f := n.newFile(r.Open)
+	f := n.newFile(r.Open, r.Flags&saved.Removed != 0)
 	n.pages.clean = n.pages.clean || r.Open != 0 // else it may be the kernel's own open for chattr(1)
-	f.saved, f.late = savedFile{key, r}, r.Flags&saved.Removed != 0
+	f.saved = savedFile{key, r}
 	f.fence.thread, f.fence.anyOwner, f.fence.lostWrites = r.Thread, r.Flags&saved.Locker != 0, r.Flags&saved.LostWrites != 0
 	if code := status.Code(r.Error); code != status.OK { // the earlier process has not reported it
 		n.loss.err = status.Errorf(code, "an earlier write to inode %d", n.ino)
@@ -109,8 +110,8 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 		n.caps.Downgrade()
 	}
 	if r.Flags&saved.Held != 0 {
-		n.held, n.told, n.linger = true, true, n.c.now()+lingerTime
-		n.c.releaseLater(n)
+		n.life.HoldForKernel(n.c.now() + nameproto.KernelHold)
+		n.proto.ReleaseLater()
 	}
 	switch {
 	case r.Flags&(saved.Dirty|saved.Failed) == 0:
@@ -190,7 +191,7 @@ func (c *Client) tidyInherited(nodes []*node, unclaimed []inode.Ino, cached time
 func (n *node) logLoss() {
 	c := n.c
 	n.mu.Lock()
-	unlogged, open := n.saved.unlogged, n.opens > 0
+	unlogged, open := n.saved.unlogged, n.life.Opens() > 0
 	n.mu.Unlock()
 	if !unlogged {
 		return

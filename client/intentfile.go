@@ -143,13 +143,13 @@ func (l *leftIntents) release(finished bool) {
 // openEarly opens the intent log and finishes what a killed process has left in it. If the disk fails, that happens
 // when it works again. Until then every change waits for the master.
 func (c *Client) openEarly(ctx context.Context) error {
-	c.early = newEarly(c)
-	c.early.seekLog(ctx)
-	return <-c.early.opened
+	c.async = newAsyncOps(c)
+	c.async.seekLog(ctx)
+	return <-c.async.opened
 }
 
 // seekLog tries to get an intent log until the client ends. The client does not wait for its goroutine, which may hang.
-func (e *early) seekLog(first context.Context) {
+func (e *asyncOps) seekLog(first context.Context) {
 	c := e.c
 	if c.cfg.Intents == "" || c.cfg.ReadOnly {
 		e.announce(nil)
@@ -179,7 +179,7 @@ func (e *early) seekLog(first context.Context) {
 	}()
 }
 
-func (e *early) announce(err error) {
+func (e *asyncOps) announce(err error) {
 	select {
 	case e.opened <- err:
 	default:
@@ -187,7 +187,7 @@ func (e *early) announce(err error) {
 }
 
 // diskChanged is statefile.Health.Changed.
-func (e *early) diskChanged(err error) {
+func (e *asyncOps) diskChanged(err error) {
 	if err == nil {
 		e.c.log.Info("the intent log can be written again")
 		return
@@ -198,7 +198,7 @@ func (e *early) diskChanged(err error) {
 }
 
 // install makes log the intent log, and empties it unless it is to be replayed. claimed may be nil.
-func (e *early) install(log *intentFile, path string, claimed *os.File, replay bool) {
+func (e *asyncOps) install(log *intentFile, path string, claimed *os.File, replay bool) {
 	e.c.ses.SaveOrigin(func(o *saved.Origin) { o.Intents, o.IntentsMemory = path, log.memory.Handle })
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -218,7 +218,7 @@ func (e *early) install(log *intentFile, path string, claimed *os.File, replay b
 }
 
 // copy returns the file of the intent log, or nil.
-func (e *early) copy() *statefile.File {
+func (e *asyncOps) copy() *statefile.File {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.file == nil {
@@ -228,7 +228,7 @@ func (e *early) copy() *statefile.File {
 }
 
 // flush brings the file of the intent log up to date, unless its disk fails.
-func (e *early) flush() {
+func (e *asyncOps) flush() {
 	if file := e.copy(); file != nil {
 		file.Flush()
 	}
@@ -237,7 +237,7 @@ func (e *early) flush() {
 // persist waits until an early change survives the death of all processes: it is in the intent log, or else the master
 // has it. n, which may be nil, has attributes that go with a Commit. No mu is held. The change is visible already, so an
 // interrupted call succeeds.
-func (e *early) persist(ctx context.Context, n *node) {
+func (e *asyncOps) persist(ctx context.Context, n *node) {
 	file := e.copy()
 	if file == nil || file.Memory.Lasting {
 		return
@@ -248,7 +248,7 @@ func (e *early) persist(ctx context.Context, n *node) {
 }
 
 // close closes the intent log; clean: nothing in it will be needed again.
-func (e *early) close(clean bool) {
+func (e *asyncOps) close(clean bool) {
 	var finish func()
 	e.mu.Lock()
 	log := e.file

@@ -17,7 +17,7 @@ func TestIntentsOfLingeringProcess(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	l := cl.lineage(t, nil)
 	dir := alone(t, l.Client, "d")
-	noError(t, l.early.drain(bg))
+	noError(t, l.async.drain(bg))
 	l.proxy.part(true)
 	mkdir(t, l.Client, dir, "unsent")
 	l.kill()
@@ -25,7 +25,7 @@ func TestIntentsOfLingeringProcess(t *testing.T) {
 	wantError(t, statefile.ErrBusy, err)
 
 	// The lock passes to a zombie, and lasts because the file stays open here.
-	l.early.close(false)
+	l.async.close(false)
 	file, err := os.Open(l.config.Intents)
 	noError(t, err)
 	defer file.Close()
@@ -46,7 +46,7 @@ func TestOutdatedIntentFile(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	for _, memoryStays := range []bool{true, false} {
 		l := cl.lineage(t, nil)
-		if !l.early.file.memory.Lasting {
+		if !l.async.file.memory.Lasting {
 			t.Skip("here the file is never behind")
 		}
 		dir := alone(t, l.Client, fmt.Sprint(memoryStays))
@@ -55,19 +55,19 @@ func TestOutdatedIntentFile(t *testing.T) {
 			_, err := l.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: mode})
 			noError(t, err)
 		}
-		noError(t, l.early.drain(bg))
+		noError(t, l.async.drain(bg))
 		l.proxy.part(true)
 		chmod(0o666)
 		mkdir(t, l.Client, dir, "removed")
-		l.early.flush()
+		l.async.flush()
 		outdated, err := os.ReadFile(l.config.Intents)
 		l.proxy.heal()
 		chmod(0o600)
-		noError(t, err, l.Remove(bg, dir, "removed", true), f.Sync(bg, false), l.early.drain(bg))
+		noError(t, err, l.Remove(bg, dir, "removed", true), f.Sync(bg, false), l.async.drain(bg))
 		l.proxy.part(true)
 		mkdir(t, l.Client, dir, "unsent")
 		if !memoryStays {
-			l.early.file.memory.Remove()
+			l.async.file.memory.Remove()
 		}
 		crash(l.Client)
 		noError(t, os.WriteFile(l.config.Intents, outdated, 0o600))
@@ -86,11 +86,11 @@ func TestLateIntentLog(t *testing.T) {
 	obstacle := filepath.Join(t.TempDir(), "state")
 	noError(t, os.WriteFile(obstacle, nil, 0o600))
 	l := startCluster(t, 1, false).lineage(t, func(c *Config) { c.Intents = obstacle + "/intents" })
-	if l.restart(); l.early.ready() {
+	if l.restart(); l.async.ready() {
 		t.Fatal("changes do not wait")
 	}
 	noError(t, os.Remove(obstacle))
-	eventually(t, "there is an intent log", l.early.wanted)
+	eventually(t, "there is an intent log", l.async.wanted)
 	dir := alone(t, l.Client, "d")
 	l.proxy.part(true)
 	mkdir(t, l.Client, dir, "unsent")

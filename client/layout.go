@@ -88,7 +88,7 @@ func (f readFile) renew(index uint32, token []byte) {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.data == nil || n.dead {
+	if n.data == nil || n.life.Freed() {
 		return
 	}
 	if w := n.data.Chunk(index); w != nil {

@@ -111,8 +111,8 @@ func (c *Client) nameLosses() {
 		if n.loss.state == lossOfEarlier {
 			n.loss.state = lossReported
 		}
-		lost := !n.dead && !n.orphan && (n.loss.unreported() || n.dirty() && n.data.Pending())
-		unlogged, making := n.saved.unlogged, n.making
+		lost := n.life.Reachable() && (n.loss.unreported() || n.dirty() && n.data.Pending())
+		unlogged, making := n.saved.unlogged, n.proto.Making()
 		n.mu.Unlock()
 		if !lost && !unlogged {
 			continue

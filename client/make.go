@@ -6,10 +6,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/client/meta"
-	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/mount/dircache"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -116,207 +114,84 @@ func (c *Client) make(ctx context.Context, p *node, m wire.Make, flags uint32) (
 		return Node{}, nil, err
 	}
 	defer admitted.end()
-	if err := p.lockName(ctx, m.Name); err != nil {
+	c.prefetch.writeDir(p.ino)
+	k := &maker{dir: p, req: m, flags: flags}
+	out, err := c.proto.Make(ctx, &p.proto, &k.req, k)
+	if err != nil {
 		return Node{}, nil, err
 	}
-	defer p.unlockName(m.Name)
-	c.claim(ctx, p, m.Name)
-	c.learnACL(ctx, p)
-	m.Want = c.early.wanted()
-	a := &change{Op: meta.Op{Req: &m, Reply: &wire.EntryReply{}}}
-	if m.Name != "" {
-		a.Names = []meta.Name{{Dir: p.ino, Name: m.Name}}
-	}
-	if account, ok := c.payForName(ctx, p, &m); ok {
-		a.account = account
-		if out, f, ok := c.makeEarly(a, p, &m, flags); ok {
-			c.early.persist(ctx, nil)
-			return out, f, nil
-		}
-		a.settle(c)
-	}
-	var out Node
-	var f *File
-	a.Inodes = []inode.Ino{p.ino}
-	a.install = func(k *session.Call, err error) {
-		if err == nil {
-			out, f = c.made(k, a, p, c.table.get(a.Reply.(*wire.EntryReply).Attr.Ino), flags, nil)
-		}
-	}
-	if err := c.early.ask(ctx, a); err != nil {
-		return Node{}, nil, err
-	}
-	return out, f, nil
+	return Node(out), k.file, nil
 }
 
-// makeEarly makes an inode before the master knows of it; ok false: it cannot, and nothing has happened.
-func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out Node, f *File, ok bool) {
-	if m.Name == "" || !c.early.mayAdd() {
-		return Node{}, nil, false
-	}
+// maker is the client's part in the creation of one inode. The methods are described at nameproto.Maker.
+type maker struct {
+	dir     *node
+	req     wire.Make
+	flags   uint32   // of open(2)
+	account *account // has one inode more until the master knows of it; nil: none
+	acl     []byte   // the default one of dir
+	file    *File
+}
+
+func (k *maker) Charge(ctx context.Context) (ok bool) {
+	p := k.dir
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	ino, known := p.names().Lookup(m.Name)
-	acl, inherits := p.xattr(inode.XattrDefault)
-	if !p.changeable() || !known || ino != 0 || !inherits || p.attr.Nlink >= inode.LinkMax {
-		return Node{}, nil, false
+	_, known := p.xattr(inode.XattrDefault)
+	ask := !known && p.proto.Changeable()
+	p.mu.Unlock()
+	if ask {
+		_, _ = p.c.GetXattr(ctx, p.ino, inode.XattrDefault) // without it the master makes the name
 	}
-	if inode.XattrSize(len(inode.XattrDefault), len(acl)) > asyncXattrBytes { // it may count as several inodes
-		return Node{}, nil, false
+	account, ok := p.c.chargeName(ctx, p, &k.req)
+	if ok {
+		k.account = account
 	}
-	if m.Ino, ok = c.early.number(); !ok {
-		return Node{}, nil, false
-	}
-	m.Time, m.Goal = c.wallTime(), p.attr.Goal
-	n := c.table.get(m.Ino) // for the change
-	n.mu.Lock()
-	n.unborn(p, m, acl)
-	if m.Open {
-		n.file()
-		f = n.pin().open(flags)
-		n.data.bill.account = a.account
-	}
-	out = Node{Attr: n.attr, AttrTTL: c.ttl()}
-	n.mu.Unlock()
-	p.names().Queue(m.Name, m.Ino)
-	links := 0
-	if m.What == inode.Dir {
-		links = 1
-	}
-	p.renamed(m.Time, 1, links)
-	out.EntryTTL = p.lend(m.Name, m.Ino)
-	a.Made, a.Inodes = m.Ino, []inode.Ino{p.ino, m.Ino}
-	a.install = func(k *session.Call, err error) { c.made(k, a, p, n, flags, err) }
-	p.pin().begun(1)
-	c.early.add(a)
-	return out, f, true
+	return ok
 }
 
-// unborn fills in what the master will find when it makes the inode in a directory with this default
-// access list. mu is held, and nobody knows the node yet.
-func (n *node) unborn(p *node, m *wire.Make, list []byte) {
-	n.attr = inode.Attr{Ino: m.Ino, Kind: m.What, Mode: m.Mode, Uid: m.Uid, Gid: m.Gid}
-	acl, _ := inode.ParseACL(list)
-	access := n.attr.Make(&p.attr, acl, m.Umask, m.Time)
-	n.attr.Flags |= p.attr.Flags & inode.HasQuota
-	n.known, n.learned, n.making, n.early = true, n.c.now(), true, 1
-	n.caps.Own(inode.R)
-	if access != nil {
+func (k *maker) Settle() {
+	if k.account != nil {
+		k.dir.c.accounts.settle(k.account, &oneInode)
+		k.account = nil
+	}
+}
+
+// DefaultACL withholds a list that is so long that it may count as several inodes.
+func (k *maker) DefaultACL() (acl []byte, known bool) {
+	k.acl, known = k.dir.xattr(inode.XattrDefault)
+	return k.acl, known && inode.XattrSize(len(inode.XattrDefault), len(k.acl)) <= asyncXattrBytes
+}
+
+func (k *maker) Queued(made *nameproto.Inode, access inode.ACL) {
+	n, p := nodeOf(&made.Inode), k.dir
+	if n.learned = n.c.now(); access != nil {
 		n.xattrs.set(&n.attr, inode.XattrAccess, access.Encode())
 	}
-	switch m.What {
-	case inode.File:
-		if m.Open {
-			n.caps.Own(inode.W)
+	switch {
+	case k.req.What == inode.Dir:
+		n.dir.parent, n.dir.quota, n.dir.placed = p.ino, p.dir.quota, p.dir.placed
+		if len(k.acl) > 0 {
+			n.xattrs.set(&n.attr, inode.XattrDefault, k.acl)
 		}
-	case inode.Dir:
-		n.caps.Own(inode.W | inode.D)
-		n.names().Install(n.c.ses.Mark(), dircache.Empty(&n.attr, inode.D))
-		n.dir.parent = p.ino
-		n.dir.quota, n.dir.placed = p.dir.quota, p.dir.placed
-		if len(list) > 0 {
-			n.xattrs.set(&n.attr, inode.XattrDefault, list)
-		}
-		n.c.early.watch(n)
-	case inode.Symlink:
-		n.attr.Size, n.target = uint64(len(m.Target)), []byte(m.Target)
-	case inode.CharDev, inode.BlockDev:
-		n.attr.Rdev = m.Rdev
-	}
-	if !m.Open && n.c.ses.Features().Has(wire.CreateCaps) {
-		n.caps.Own(inode.W)
-		n.giveBackLater()
+	case k.req.What == inode.Symlink:
+		n.target = []byte(k.req.Target)
+	case k.req.Open:
+		n.file().bill.account = k.account
+		k.file = n.pin().open(k.flags)
 	}
 }
 
-// made takes the answer to a Make, on the read goroutine. n is pinned for it.
-func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err error) (out Node, f *File) {
-	defer n.unpin()
-	m, r := a.Req.(*wire.Make), a.Reply.(*wire.EntryReply)
-	a.settle(c)
-	n.mu.Lock()
-	if !a.Waits {
-		n.making = false
-		n.begun(-1)
-	}
-	if err != nil {
-		n.bury()
-	} else {
-		lost := n.caps.Held() &^ r.Rights // after a lost connection somebody else may have been first
-		asked := inode.Rights(0)
-		if m.Open || m.Want {
-			asked = inode.W
-		}
-		n.grant(k, r.Rights, asked)
-		out = n.seen(&r.Attr)
-		if m.Want && !m.Open && m.What != inode.Dir && n.holdsW() {
-			n.giveBackLater()
-		}
-		if m.Open && lost == 0 {
-			n.lease(r)
-		}
-		if a.Waits {
-			f = n.firstSeen(k, m, r, flags)
-		}
-		if lost != 0 {
-			n.mu.Unlock()
-			n.confirm(r.Rights)
-			n.mu.Lock()
-		}
-		if n.shut > 0 {
-			n.sendSoon()
-		}
-	}
-	n.cond.Broadcast()
-	n.mu.Unlock()
-	out.EntryTTL = p.take(k, a, outcome{r.DirRights, &r.Parent, m.Name, r.Attr.Ino, r.Cookie}, err).EntryTTL
-	if f != nil && k.Abandoned() {
-		_ = f.Close()
-	}
-	return out, f
-}
-
-// firstSeen notes what is known of an inode that the master has just made, and opens it when it was made for
-// that. mu is held.
-func (n *node) firstSeen(k *session.Call, m *wire.Make, r *wire.EntryReply, flags uint32) *File {
-	if m.What == inode.Symlink && n.can(inode.R) {
+func (k *maker) Answered(made *nameproto.Inode, r *wire.EntryReply) {
+	switch n := nodeOf(&made.Inode); {
+	case k.req.What == inode.Symlink && n.can(inode.R):
 		n.target = r.Target
-	}
-	if m.What == inode.Dir && r.Attr.Size == 0 {
-		n.names().Install(k.Num(), dircache.Empty(&r.Attr, r.Rights))
-	}
-	if !m.Open {
-		return nil
-	}
-	if m.Name == "" {
-		n.told, n.orphan = true, true
-	}
-	return n.pin().open(flags)
-}
-
-// giveBackLater has W given back when the attributes of a new inode are not changed any more. mu is held.
-func (n *node) giveBackLater() {
-	if n.attr.Kind == inode.File {
-		n.file().Changed(n.c.now(), false)
-		n.data.Closed(n.c.now())
-	} else {
-		n.c.early.watch(n)
+	case k.req.Open:
+		k.file = n.pin().open(k.flags)
 	}
 }
 
-// lease takes over the first chunk of a new file. mu is held.
-func (n *node) lease(r *wire.EntryReply) {
-	if !n.holdsW() {
-		return
-	}
-	d := n.file()
-	d.Base(r.Attr.Size, r.Attr.Mtime)
-	if r.Lease && len(r.Chunks) == 1 && len(r.Chunks[0].Replicas) > 0 {
-		d.Use(n.c.now(), r.Chunks[0].Index).Lease(r.Chunks[0])
-	}
-	if d.Pending() {
-		n.c.queue(n)
-	} else {
-		n.c.early.watch(n)
+func (k *maker) Abandoned() {
+	if k.file != nil {
+		_ = k.file.Close()
 	}
 }

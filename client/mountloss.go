@@ -30,7 +30,7 @@ func (n *node) raiseLoss(s lossState) {
 func (c *Client) lossFailsRename() (fails bool) {
 	for key := range c.losses.open.Range {
 		c.withNode(key.(inode.Ino), func(n *node) {
-			if fails = n.failsRename() && !n.dead; !fails {
+			if fails = n.failsRename() && !n.life.Freed(); !fails {
 				c.losses.open.Delete(key)
 			}
 		})
@@ -55,7 +55,7 @@ func (c *Client) countLosses() uint64 {
 			continue
 		}
 		n.mu.Lock()
-		if n.loss.unreported() && !n.dead {
+		if n.loss.unreported() && !n.life.Freed() {
 			l.seq++
 		}
 		n.mu.Unlock()

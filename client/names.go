@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/varvefs/varve/client/internal/prefetch"
+	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/dircache"
@@ -37,13 +38,13 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	var out Node
 	p := c.table.get(parent)
 	defer p.unpin()
-	if c.early.concerns(p, name) || c.maybeSnapDir(parent, name) { // the master may not have the directory yet
+	if c.async.concerns(meta.Name{Dir: p.ino, Name: name}) || c.maybeSnapDir(parent, name) { // the master may not have the directory yet
 		if err := c.settle(ctx, p); err != nil {
 			return Node{}, err
 		}
 	}
 	p.mu.Lock()
-	bin := p.inTrash()
+	bin := p.life.Trashed()
 	p.mu.Unlock()
 	if bin {
 		if err := c.awaitRemovals(ctx); err != nil {
@@ -163,4 +164,9 @@ func (c *Client) beginChange(ctx context.Context, dir inode.Ino, name string) (*
 		return nil, err
 	}
 	return c.begin(dir), nil
+}
+
+// isTrash reports whether a name is that of the trash in the root of the mount, which only the master knows.
+func (c *Client) isTrash(dir inode.Ino, name string) bool {
+	return name == inode.TrashName && dir == c.Root()
 }

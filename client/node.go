@@ -9,6 +9,8 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/fileproto"
+	"github.com/varvefs/varve/internal/mount/lifecycle"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 )
 
 // node is what the client knows of one inode. It stays in the table while it is
@@ -20,15 +22,14 @@ type node struct {
 	pins    atomic.Int32 // from 0 to 1 only under table.mu
 	granted atomic.Bool  // the mount or its kernel has had a capability on it since it was last returned
 
-	linking atomic.Int32 // calls of Link for it that are under way
-	epoch   epoch
+	epoch epoch
 
 	lru.Links[node] // guarded by table.mu
 
 	mu   nodeLock
 	cond cond // anything below has changed
 
-	proto fileproto.Inode // runs the protocol on caps, known, attr, dead and data
+	proto nameproto.Inode // runs the protocol on caps, known, attr, life and data
 
 	use    cacheUse
 	active bool // it is in table.active
@@ -36,17 +37,12 @@ type node struct {
 	known  bool       // attr was filled under a capability that is still held
 	attr   inode.Attr // with the local changes that W allows
 
-	early   int   // early changes that speak of it and are not logged yet
-	setting int   // those of them that change its attributes, links among them
-	making  bool  // one of them makes it
-	fetched bool  // W has come ahead of a program: see set
-	untimed bool  // the master has its own time of one that is logged; see timed
-	used    int64 // monotonic: of the last one, where W is given back for want of them
+	fetched bool // W has come ahead of a program: see set
 
 	loss  lossRecord
 	saved savedNode
 
-	presence
+	life  lifecycle.Inode
 	files openFiles
 	shut  uint64 // data.stamp at the last close(2)
 	paged bool   // for the revocations in work: the kernel may have pages
@@ -71,7 +67,7 @@ type node struct {
 func newNode(c *Client, ino inode.Ino) *node {
 	n := &node{c: c, ino: ino, order: c.table.made.Add(1)}
 	n.mu.n, n.use.last = n, c.table.ticks.Load()
-	n.proto.Init(&c.proto, nodeOwner{n}, ino, fileproto.State{Caps: &n.caps, Attr: &n.attr, Known: &n.known, Dead: &n.dead})
+	n.proto.Init(&c.proto, nodeOwner{n}, ino, fileproto.State{Caps: &n.caps, Attr: &n.attr, Known: &n.known, Life: &n.life})
 	c.table.versions.restore(n)
 	return n
 }

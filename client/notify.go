@@ -45,7 +45,7 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 		n := nodeOf(w.Node)
 		contents, names := w.Stale()
 		n.mu.Lock()
-		paged, idle := n.paged, n.dir == nil && n.opens == 0
+		paged, idle := n.paged, n.dir == nil && n.life.Opens() == 0
 		if contents {
 			n.sawSize(n.attr.Size, false)
 		}

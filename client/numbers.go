@@ -33,7 +33,7 @@ func (v *numbers) nextLot(now int64) int {
 }
 
 // number takes an inode number for a new inode.
-func (e *early) number() (inode.Ino, bool) {
+func (e *asyncOps) number() (inode.Ino, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	v := &e.numbers
@@ -49,7 +49,7 @@ func (e *early) number() (inode.Ino, bool) {
 }
 
 // askNumbers has the next lot asked for, unless that is under way. mu is held.
-func (e *early) askNumbers() {
+func (e *asyncOps) askNumbers() {
 	if v := &e.numbers; !v.asking {
 		lot := v.nextLot(e.c.now())
 		v.asking = e.c.spawn(func() { e.reserve(lot) })
@@ -57,7 +57,7 @@ func (e *early) askNumbers() {
 }
 
 // reserve asks the master for inode numbers.
-func (e *early) reserve(count int) {
+func (e *asyncOps) reserve(count int) {
 	session := e.c.ses.ID()
 	var reply wire.ReserveReply
 	err := e.c.ses.Do(e.c.ctx, &wire.Reserve{Count: uint32(count)}, &reply, nil)
@@ -76,7 +76,7 @@ func (e *early) reserve(count int) {
 
 // disown forgets the numbers: the master may not know them as this session's. It
 // does not when a backup took the place of its directory.
-func (e *early) disown() {
+func (e *asyncOps) disown() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.numbers.left = nil

@@ -33,7 +33,7 @@ func TestLongOutage(t *testing.T) {
 		noError(t, f.Sync(bg, false), lockAs(f, wire.LockWrite))
 		files[name] = f
 	}
-	noError(t, a.Remove(bg, a.Root(), "unlinked", false), a.early.drain(bg))
+	noError(t, a.Remove(bg, a.Root(), "unlinked", false), a.async.drain(bg))
 	for _, f := range files {
 		write(t, f, []byte(" new"), 3)
 	}

@@ -4,14 +4,17 @@ import (
 	"context"
 	"time"
 
+	"github.com/varvefs/varve/client/internal/prefetch"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/internal/mount/fileproto"
+	"github.com/varvefs/varve/internal/mount/nameproto"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-// nodeOwner is a node as package fileproto sees it. The methods are described at fileproto.Owner.
+// nodeOwner is a node as packages fileproto and nameproto see it. Their types Owner describe the methods.
 type nodeOwner struct{ *node }
 
 func nodeOf(f *fileproto.Inode) *node { return f.Owner().(nodeOwner).node }
@@ -26,8 +29,8 @@ func (n nodeOwner) Wait(done <-chan struct{}, limit time.Duration) {
 
 func (n nodeOwner) Presence() fileproto.Presence {
 	return fileproto.Presence{
-		Making: n.making, Async: n.early > 0, Setting: n.setting > 0, Dir: n.dir != nil, Open: n.opens > 0,
-		Closed: n.opens == 0 || n.c.finishing(), Paced: n.data != nil && n.data.memory.waiting.Load() > 0,
+		Making: n.proto.Making(), Async: n.proto.Async(), Setting: n.proto.Setting(), Dir: n.dir != nil,
+		Closed: n.life.Opens() == 0 || n.c.finishing(), Paced: n.data != nil && n.data.memory.waiting.Load() > 0,
 	}
 }
 
@@ -59,7 +62,7 @@ func (n nodeOwner) Attempt(again bool) uint64 {
 func (n nodeOwner) Owes() bool { return n.data.bill.owes() }
 
 func (n nodeOwner) Composing() {
-	if n.setting > 0 {
+	if n.proto.Setting() {
 		n.enqueueSets() // this Commit may overtake the line
 	}
 }
@@ -76,8 +79,8 @@ func (n nodeOwner) Committed() {
 
 func (n nodeOwner) Granted(taken, gained inode.Rights) {
 	if n.relied(); taken&(inode.W|inode.D) == inode.W|inode.D {
-		n.c.early.watch(n.node)
-		n.directory().refused = false
+		n.c.async.watch(n.node)
+		n.directory().names.Denied = false
 	}
 	if gained&inode.W == 0 {
 		return
@@ -98,8 +101,6 @@ func (n nodeOwner) Learned(changed bool) {
 	if changed {
 		n.xattrs.clear() // an access list follows the mode, and capabilities go with a change of owner
 	}
-	n.orphan = n.attr.Nlink == 0 && !n.inTrash()
-	n.limbo = n.limbo && n.orphan
 }
 
 func (n nodeOwner) Recounted() { n.tellAttr() }
@@ -168,7 +169,65 @@ func (n nodeOwner) CutFailed(err error, dropped bool) {
 	}
 }
 
-func (n nodeOwner) ReportOpen() bool {
-	n.told = n.told || n.opens > 0
-	return n.opens > 0
+func (n nodeOwner) Pin()                               { n.pin() }
+func (n nodeOwner) Unpin()                             { n.unpin() }
+func (n nodeOwner) Relied()                            { n.relied() }
+func (n nodeOwner) Watch()                             { n.c.async.watch(n.node) }
+func (n nodeOwner) Confirm(kept inode.Rights)          { n.keepOnly(kept) }
+func (n nodeOwner) Seen(a *inode.Attr) nameproto.Entry { return nameproto.Entry(n.seen(a)) }
+func (n nodeOwner) AttrTTL() time.Duration             { return n.c.ttl() }
+func (n nodeOwner) DropNames()                         { n.dropNames() }
+func (n nodeOwner) File() *writeback.File              { return &n.file().File }
+func (n nodeOwner) Dirty() bool                        { return n.dirty() }
+func (n nodeOwner) Unflushed() bool                    { return n.unflushed() }
+func (n nodeOwner) Fsync(ctx context.Context) error    { return n.fsync(ctx, false) }
+func (n nodeOwner) UnlinksOne()                        { n.c.prefetch.use(n.ino, prefetch.Unlink) }
+
+func (n nodeOwner) Lend(name string, ino inode.Ino) time.Duration { return n.lend(name, ino) }
+
+func (n nodeOwner) Dir() *nameproto.Dir {
+	n.relied()
+	return &n.directory().names
+}
+
+func (n nodeOwner) LostWrites(ctx context.Context, link bool) error {
+	if link {
+		return n.firstNameFailure(ctx)
+	}
+	return n.renameFailure()
+}
+
+func (n nodeOwner) Made() {
+	if n.data != nil && n.data.Pending() {
+		n.c.queue(n.node)
+	}
+	if n.shut > 0 {
+		n.sendSoon()
+	}
+}
+
+func (n nodeOwner) Moved(dir inode.Ino, requota bool) {
+	if n.dir != nil {
+		n.dir.parent = dir
+	}
+	if requota {
+		n.recounted()
+	}
+}
+
+// Refused logs the loss, and has the next fsync of the inode report it.
+func (n nodeOwner) Refused(req wire.Message, err error) {
+	c := n.c
+	c.log.Error("a change that was answered before the master knew of it is lost", "inode", uint64(n.ino), "change", req, "err", err)
+	c.met.spoilt.Inc()
+	if m, ok := req.(*wire.Make); ok && m.Ino != 0 && status.CodeOf(err) == status.Stale {
+		c.async.disown()
+	}
+	if n.xattrs.clear(); n.data == nil {
+		n.keepFailure(err, lossFailsSync)
+	}
+	n.pin()
+	if !c.spawn(func() { c.forgetInKernel(n.node); n.unpin() }) {
+		n.unpin()
+	}
 }

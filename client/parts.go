@@ -31,7 +31,7 @@ func (d *fileData) stripeStep(w *writeback.Chunk, s *writeback.Step) {
 	case writeback.Hide:
 		err := c.ses.Do(c.ctx, s.Request, nil, nil)
 		n.mu.Lock()
-		if !n.dead && c.ctx.Err() == nil {
+		if !n.life.Freed() && c.ctx.Err() == nil {
 			w.Hid(c.now(), s, err)
 		}
 	case writeback.AskParts:

@@ -116,7 +116,7 @@ func (p *prefetcher) miss(n *node, l prefetch.Lookup) {
 
 // listable reports whether entries of the directory may be fetched ahead. mu is held.
 func (n *node) listable() bool {
-	return !n.inTrash() && !n.ino.IsSnapDir() && n.c.policy.enabled(auth.Readdir) == nil
+	return !n.life.Trashed() && !n.ino.IsSnapDir() && n.c.policy.enabled(auth.Readdir) == nil
 }
 
 // decide tells the policy of an event, and begins to fetch what it asks for.
@@ -206,7 +206,7 @@ func (n *node) fetchSeries(ctx context.Context, page prefetch.Page) (entries []w
 // unopened reports whether the node is a file that is cached under R, and of which the kernel has no pages. mu is held.
 func (n *node) unopened() bool {
 	return n.known && n.attr.Kind == inode.File && n.can(inode.R) && (!n.pages.valid || n.c.pagesLost.Load()) &&
-		n.opens == 0 && !n.holdsW() && !n.dead
+		n.life.Opens() == 0 && !n.holdsW() && !n.life.Freed()
 }
 
 // locateFiles locates the first chunks of files with one request. It returns the nodes that exist, pinned.
@@ -270,7 +270,7 @@ func (n *node) needsW(ctx context.Context) {
 	switch n.attr.Kind {
 	case inode.File:
 		n.c.prefetch.use(n.ino, prefetch.Change)
-		n.awaitAsked(ctx)
+		n.proto.AwaitAsked(ctx)
 	case inode.Dir:
 		n.c.prefetch.writeDir(n.ino)
 	}
@@ -283,25 +283,25 @@ func (c *Client) fetchW(ctx context.Context, ino inode.Ino) {
 		return
 	}
 	defer n.unpin()
-	if !c.early.ready() || c.ReadOnly() || ino.ReadOnly() {
+	if !c.async.ready() || c.ReadOnly() || ino.ReadOnly() {
 		return
 	}
 	ctx = c.ses.Requiring(ctx, wire.Release6, status.Unsupported)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.claimable() {
-		if n.askDirW(ctx, true) {
+	if n.proto.Claimable() {
+		if n.proto.AskDirW(ctx, true) {
 			c.met.prefetchedW.Inc()
 		}
 		return
 	}
-	if !n.removable(false) || n.making || n.phase(inode.W) != caps.Absent {
+	if !n.proto.Removable(false) || n.proto.Making() || n.phase(inode.W) != caps.Absent {
 		return
 	}
 	if got, _ := n.proto.AcquireIfFree(ctx); got {
 		c.met.prefetchedW.Inc()
 		n.fetched = true
-		c.early.watch(n)
+		c.async.watch(n)
 		n.leave(inode.W)
 	}
 }

@@ -46,7 +46,7 @@ func watchPrefetch(c *Client) (idle func()) {
 		work.Wait()
 		for _, n := range c.table.all() {
 			if n.mu.Lock(); n.fetched {
-				n.used = c.now() + int64(time.Hour)
+				n.proto.Changed = c.now() + int64(time.Hour)
 			}
 			n.mu.Unlock()
 			n.unpin()
@@ -150,7 +150,7 @@ func TestModesOfATreeAreChangedAsync(t *testing.T) {
 	if got := c.count("prefetched_rights"); got < treeFiles*8/10 {
 		t.Errorf("W has come ahead on %d of %d files", got, len(files))
 	}
-	if ended, open := c.early.progress(); ended+open < treeFiles*8/10 {
+	if ended, open := c.async.progress(); ended+open < treeFiles*8/10 {
 		t.Errorf("only %d changes have kept their place among the async operations", ended+open)
 	}
 	for _, ino := range files {
@@ -169,7 +169,7 @@ func TestNamesOfATreeAreChangedAsync(t *testing.T) {
 		_, err := c.Link(bg, ino, dirs[i*treeDirs/treeFiles], fmt.Sprint("link", i))
 		noError(t, err)
 	})
-	if ended, open := c.early.progress(); ended+open < treeFiles*8/10 {
+	if ended, open := c.async.progress(); ended+open < treeFiles*8/10 {
 		t.Errorf("%d of %d links were async", ended+open, treeFiles)
 	}
 	if got := c.count("prefetched_rights"); got <= treeFiles {

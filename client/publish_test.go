@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -79,7 +80,7 @@ func TestNameFollowsBytes(t *testing.T) {
 		},
 		"a name that is not cached": func(c *Client, d inode.Ino) inode.Ino {
 			fresh(t, c, d, "tmp")
-			succeed(t, c.early.drain(bg))
+			succeed(t, c.async.drain(bg))
 			c.withNode(d, func(n *node) { n.dropNames() })
 			succeed(t, c.Rename(bg, d, "tmp", d, "name", wire.RenameNoReplace))
 			return d
@@ -93,7 +94,7 @@ func TestNameFollowsBytes(t *testing.T) {
 		"directory without cached attributes": func(c *Client, d inode.Ino) inode.Ino {
 			sub := mkdir(t, c, d, "tmp")
 			fresh(t, c, sub, "name")
-			succeed(t, c.early.drain(bg))
+			succeed(t, c.async.drain(bg))
 			c.withNode(sub, func(n *node) { n.known, n.attr.Kind = false, 0 })
 			succeed(t, c.Rename(bg, d, "tmp", d, "final", 0))
 			return sub
@@ -112,7 +113,7 @@ func TestNameFollowsBytes(t *testing.T) {
 	}
 	for way, c := range clients {
 		dirs[way] = ways[way](c, dirs[way])
-		succeed(t, c.early.drain(bg))
+		succeed(t, c.async.drain(bg))
 		crash(c)
 	}
 	b := cl.connect(nil)
@@ -210,8 +211,8 @@ func TestRebootReplaysNoNameWithoutBytes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "intents")
 	own := func(cfg *Config) { cfg.Intents = path }
 	a := cl.connect(own)
-	a.early.file.SetBoot("an earlier one")
-	a.early.begin(a.ses.ID(), a.ses.Cluster())
+	a.async.file.SetBoot("an earlier one")
+	a.async.begin(a.ses.ID(), a.ses.Cluster())
 	d := alone(t, a, "d")
 	succeed(t, fresh(t, a, d, "old").Sync(bg, false), cl.Servers[0].Signal(syscall.SIGSTOP))
 	defer func() { _ = cl.Servers[0].Signal(syscall.SIGCONT) }()
@@ -230,13 +231,13 @@ func TestRebootReplaysNoNameWithoutBytes(t *testing.T) {
 func TestCallerWaitsForSlowWrites(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	for name, slow := range map[string]func(*File){
-		"large":    func(f *File) { write(t, f, freshBytes, deferredBytes) },
+		"large":    func(f *File) { write(t, f, freshBytes, nameproto.DeferredBytes) },
 		"stranded": func(f *File) { f.c.withNode(f.Ino(), func(n *node) { n.caps.Downgrade(); n.data.LostW() }) },
 	} {
 		a := cl.lazy()
 		d := alone(t, a, name)
 		f := fresh(t, a, d, "tmp")
-		succeed(t, a.early.drain(bg))
+		succeed(t, a.async.drain(bg))
 		slow(f)
 		succeed(t, a.Rename(bg, d, "tmp", d, "name", 0))
 		a.withNode(f.Ino(), func(n *node) {

@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"github.com/varvefs/varve/client/session"
-	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -18,7 +17,7 @@ import (
 // that one.
 func (c *Client) quotaDir(ctx context.Context, p *node) (dir inode.Ino, known bool) {
 	p.mu.Lock()
-	changeable, limited, placed, dir := p.changeable(), p.attr.Flags&inode.HasQuota != 0, p.dir.placed, p.dir.quota
+	changeable, limited, placed, dir := p.proto.Changeable(), p.attr.Flags&inode.HasQuota != 0, p.dir.placed, p.dir.quota
 	p.mu.Unlock()
 	if !changeable || !limited || placed {
 		return dir, changeable
@@ -27,7 +26,7 @@ func (c *Client) quotaDir(ctx context.Context, p *node) (dir inode.Ino, known bo
 	err := p.ask(ctx, &wire.Borrow{Look: true, Ino: p.ino, Uid: noOwner, Gid: noOwner}, reply, func(k *session.Call, err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if err == nil && p.fresh(k) && p.changeable() {
+		if err == nil && p.fresh(k) && p.proto.Changeable() {
 			p.dir.quota, p.dir.placed, known = reply.Dir, true, true
 		}
 	})
@@ -47,16 +46,16 @@ func (n *node) findAccount(ctx context.Context, uid, gid uint32) (*account, erro
 // noOwner is the number of a user or group that nobody has.
 const noOwner = math.MaxUint32
 
-// payForName accepts a new name in a directory as far as quotas go, before the master knows of it; false: that is for the master to
+// chargeName accepts a new name in a directory as far as quotas go, before the master knows of it; false: that is for the master to
 // say. The account, which may be nil, has one inode more.
-func (c *Client) payForName(ctx context.Context, p *node, m *wire.Make) (*account, bool) {
+func (c *Client) chargeName(ctx context.Context, p *node, m *wire.Make) (*account, bool) {
 	p.mu.Lock()
 	limited, gid := p.attr.Flags&inode.HasQuota != 0, m.Gid
 	if p.attr.Mode&0o2000 != 0 {
 		gid = p.attr.Gid
 	}
 	p.mu.Unlock()
-	if !limited || m.Name == "" {
+	if !limited {
 		return nil, true
 	}
 	dir, known := c.quotaDir(ctx, p)
@@ -77,9 +76,6 @@ var oneInode = inode.Usage{inode.UsedInodes: 1}
 
 // countAlike says whether the same quotas count in two directories, as far as is known here.
 func (c *Client) countAlike(ctx context.Context, p, q *node) bool {
-	if p == q {
-		return true
-	}
 	limited := false
 	for _, n := range []*node{p, q} {
 		n.mu.Lock()
@@ -92,54 +88,6 @@ func (c *Client) countAlike(ctx context.Context, p, q *node) bool {
 	from, known := c.quotaDir(ctx, p)
 	to, too := c.quotaDir(ctx, q)
 	return known && too && from == to
-}
-
-// tellSize has the master know how large a file is that gets under other quotas: it says whether there is room.
-func (n *node) tellSize(ctx context.Context) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for {
-		if err := n.awaitLogged(ctx); err != nil {
-			return err
-		}
-		d := n.data
-		if d == nil || n.dead || n.attr.Size <= d.Known() || d.Stranded() {
-			return nil
-		}
-		if err := n.proto.FlushDurable(ctx); err != nil {
-			return err
-		}
-		if d.Claimed() {
-			if err := n.await(ctx); err != nil {
-				return err
-			}
-			continue
-		}
-		d.Claim()
-		d.Owe(n.attr.Size)
-		err := n.proto.Commit(ctx, writeback.CommitNews)
-		if err != nil && status.CodeOf(err) != status.NoLease {
-			return err
-		}
-	}
-}
-
-// settle notes that the master knows of the inode, or that there is none.
-func (a *change) settle(c *Client) {
-	if a.account != nil {
-		c.accounts.settle(a.account, &oneInode)
-		a.account = nil
-	}
-}
-
-// recount is called when an inode has got into another directory.
-func (c *Client) recount(ino inode.Ino) {
-	if n := c.table.find(ino); n != nil {
-		n.mu.Lock()
-		n.recounted()
-		n.mu.Unlock()
-		n.unpin()
-	}
 }
 
 // regroups says whether a change gives an inode to another group, and groups may have quotas: then they count in the root, too.
@@ -164,10 +112,9 @@ func (n *node) tellUnnamed(ctx context.Context, p *node) error {
 	limited := p.attr.Flags&inode.HasQuota != 0
 	p.mu.Unlock()
 	n.mu.Lock()
-	limited = limited && n.attr.Kind == inode.File && n.attr.Nlink == 0 && n.known
-	n.mu.Unlock()
-	if !limited {
+	defer n.mu.Unlock()
+	if !limited || n.attr.Kind != inode.File || n.attr.Nlink != 0 || !n.known {
 		return nil
 	}
-	return n.tellSize(ctx)
+	return n.proto.CommitSize(ctx)
 }

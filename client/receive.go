@@ -22,8 +22,9 @@ func Receive(ctx context.Context, c *Client, req *wire.Receive) ([]inode.Ino, er
 			n.mu.Lock()
 			unused := n.data == nil || !n.data.Pending()
 			n.grant(k, inode.R|inode.W, inode.W)
-			if n.learn(&f.Attr); unused {
-				n.lease(&wire.EntryReply{Attr: f.Attr, Lease: true, Chunks: []wire.ChunkLoc{f.Chunk}})
+			if n.learn(&f.Attr); unused && n.holdsW() {
+				n.proto.TakeLease(&wire.EntryReply{Attr: f.Attr, Lease: true, Chunks: []wire.ChunkLoc{f.Chunk}})
+				nodeOwner{n}.Made()
 			}
 			n.mu.Unlock()
 			n.unpin()
@@ -48,7 +49,7 @@ func OpenReceived(ctx context.Context, c *Client, ino inode.Ino, attempt uint64)
 	n := c.table.get(ino)
 	n.mu.Lock()
 	var err error
-	for err == nil && !n.dead && n.data != nil && n.data.Stranded() { // by an earlier attempt
+	for err == nil && !n.life.Freed() && n.data != nil && n.data.Stranded() { // by an earlier attempt
 		err = n.await(ctx)
 	}
 	if err == nil {
@@ -106,7 +107,7 @@ func SyncAll(ctx context.Context, c *Client, files []*File) error {
 func (n *node) checkAlive() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.dead {
+	if n.life.Freed() {
 		return status.Errorf(status.Stale, "inode %d", n.ino)
 	}
 	return nil

@@ -30,8 +30,8 @@ func newTrashedFile(t *testing.T) trashedFile {
 	f.dir = alone(t, c, "d")
 	_, f.File, err = c.Create(bg, wire.Make{Parent: f.dir, Name: "f", Mode: 0o644}, syscall.O_RDWR)
 	noError(t, err)
-	noError(t, c.early.drain(bg))
-	c.withNode(f.dir, func(n *node) { n.used = c.now() + int64(time.Hour) }) // it keeps W however slow the test is
+	noError(t, c.async.drain(bg))
+	c.withNode(f.dir, func(n *node) { n.proto.Changed = c.now() + int64(time.Hour) }) // it keeps W however slow the test is
 	return f
 }
 
@@ -87,7 +87,7 @@ func TestUnmountHoldsTrashedFileUntilItIsDelivered(t *testing.T) {
 	f := newTrashedFile(t)
 	f.endLease()
 	f.removeAnd(func() {})
-	noError(t, f.c.early.drain(bg))
+	noError(t, f.c.async.drain(bg))
 	withoutCommit(t, f.n, func() {
 		noError(t, f.chmod(bg))
 		noError(t, f.Close())

@@ -246,10 +246,10 @@ func (n *node) reservePart(ctx context.Context, index uint32, bytes int64) (p re
 func (n *node) leaseFor(ctx context.Context, index uint32) (*writeback.Chunk, error) {
 	d := n.file()
 	for {
-		if n.dead || !n.proto.MayWrite(index) { // nothing may begin that whoever gives W back does not see
+		if n.life.Freed() || !n.proto.MayWrite(index) { // nothing may begin that whoever gives W back does not see
 			return nil, nil
 		}
-		if !n.making && d.Free(index) {
+		if !n.proto.Making() && d.Free(index) {
 			break
 		}
 		if err := n.await(ctx); err != nil {
@@ -266,7 +266,7 @@ func (n *node) leaseFor(ctx context.Context, index uint32) (*writeback.Chunk, er
 	var reply wire.LeaseReply
 	err := n.c.ses.Do(ctx, &wire.Lease{Ino: n.ino, First: index, Count: 1, Last: last, Refusable: true}, &reply, nil)
 	n.mu.Lock()
-	if err == nil && !n.dead && losses == d.Losses() {
+	if err == nil && !n.life.Freed() && losses == d.Losses() {
 		w.Offered(reply.Chunks)
 	}
 	w.Leave()

@@ -11,12 +11,12 @@ func TestLinkRestoredOverTheLastNameKeepsTheMode(t *testing.T) {
 	o := newOrders(t)
 	set := func(ino inode.Ino, s wire.SetAttr) {
 		_, err := o.SetAttr(bg, ino, s)
-		noError(t, err, o.early.drain(bg))
+		noError(t, err, o.async.drain(bg))
 	}
 	set(inode.Root, wire.SetAttr{Valid: inode.SetTrash, Trash: 3600})
 	file := o.make(inode.Root, "file", inode.File, 0o664)
 	_, err := o.Link(bg, file, inode.Root, "link")
-	noError(t, err, o.early.drain(bg), o.Remove(bg, inode.Root, "link", false), o.early.drain(bg))
+	noError(t, err, o.async.drain(bg), o.Remove(bg, inode.Root, "link", false), o.async.drain(bg))
 	set(file, wire.SetAttr{Valid: inode.SetTrash | inode.SetMtime, Mtime: 1 << 62})
 	trash, err := o.Lookup(bg, inode.Root, inode.TrashName)
 	noError(t, err)

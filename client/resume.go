@@ -29,7 +29,7 @@ const mostIntentLogs = 64
 // takeIntents finishes all intent logs of the mount point that no living process has, and returns the first of their
 // files, or a new one. Without a file and an error, early.disk says why.
 func (c *Client) takeIntents(ctx context.Context) (own *os.File, _ error) {
-	disk, why := &c.early.disk, error(statefile.ErrBusy)
+	disk, why := &c.async.disk, error(statefile.ErrBusy)
 	for i := range mostIntentLogs {
 		path := c.cfg.Intents
 		if i > 0 {
@@ -101,7 +101,7 @@ func (c *Client) resume(ctx context.Context, log *leftIntents) error {
 	left := session.Left{Cluster: log.Cluster(), Session: id, Held: heldBy(list), Changes: list}
 	cfg := c.sessionConfig()
 	if c.identity != nil {
-		c.early.disk.Watch(func() { cfg.Credential = c.identity.predecessor(log.file.Name()) })
+		c.async.disk.Watch(func() { cfg.Credential = c.identity.predecessor(log.file.Name()) })
 		left.OwnKey = c.identity.enrolled != nil
 	}
 	err = session.Finish(ctx, cfg, left, func(m wire.Message, err error) {

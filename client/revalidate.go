@@ -33,7 +33,7 @@ func (n *node) kept() (dircache.Kept, bool) {
 		k.Contents = n.dir.names.Keep()
 	}
 	versioned := n.c.ses.Features().Has(wire.Release6)
-	return k, versioned && n.caps.Held() != 0 && !n.orphan && !n.inTrash() && !n.ino.IsSnapDir()
+	return k, versioned && n.caps.Held() != 0 && n.life.Linked() && !n.ino.IsSnapDir()
 }
 
 func (s *inactive) add(idle []dircache.Kept, nodes int64) {
@@ -143,7 +143,7 @@ func (c *Client) installKept(k *session.Call, kept dircache.Kept, r *wire.Revali
 	defer n.unpin()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.early > 0 || n.dead { // it has come into use by another way, and the reply may be older than that
+	if n.proto.Async() || n.life.Freed() { // it has come into use by another way, and the reply may be older than that
 		return
 	}
 	n.use.regained = !n.known

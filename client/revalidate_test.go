@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varvefs/varve/client/meta"
-	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -231,12 +229,12 @@ func TestLateReplyFindsTheNewNode(t *testing.T) {
 	old.unpin()
 	idleOut(t, c)
 	list(t, c, dirs[0])
-	dir := attr(t, c, dirs[0])
-	old.take(&session.Call{}, &change{Op: meta.Op{Req: &wire.Remove{}, Waits: true}}, outcome{attr: &dir, name: "7"}, nil)
+	_, err := c.proto.Remove(bg, &old.proto, &wire.Remove{Parent: dirs[0], Name: "7"})
+	noError(t, err)
 	n := c.begin(dirs[0])
 	defer n.unpin()
-	if found, _ := n.named("7"); found != nil {
-		found.unpin()
+	if found, _ := n.proto.Named("7"); found != nil {
+		nodeOf(&found.Inode).unpin()
 		t.Error("the removed name is still cached")
 	}
 }

@@ -21,9 +21,7 @@ func (n *node) learn(a *inode.Attr) { n.proto.Learn(a) }
 // seen merges attributes of a reply and returns what to answer: the local
 // view, when there is one. mu is held.
 func (n *node) seen(a *inode.Attr) Node {
-	if n.dead && n.opens == 0 && a.Nlink > 0 {
-		n.dead = false // it has got a name again
-	}
+	n.life.Found(a)
 	n.learn(a)
 	if n.known && n.can(inode.R) {
 		n.sawSize(n.attr.Size, true)
@@ -54,12 +52,6 @@ func (n *node) enter(ctx context.Context, r inode.Rights) error {
 // phase is how far capability r is for whoever wants to use it. mu is held.
 func (n *node) phase(r inode.Rights) caps.Phase { return n.proto.Phase(r) }
 
-// awaitAsked waits for the answer to a request for W that is in work. mu is held.
-func (n *node) awaitAsked(ctx context.Context) {
-	for n.caps.Asking(inode.W) && n.await(ctx) == nil {
-	}
-}
-
 // leave ends a use of enter. mu is held.
 func (n *node) leave(r inode.Rights) { n.proto.Leave(r) }
 
@@ -76,7 +68,7 @@ func (n *node) bury() { n.proto.Bury() }
 // reportLeft fails the writes that a buried file has not delivered, if it may exist outside the root of a credential.
 // mu is held.
 func (n *node) reportLeft() {
-	if n.c.Rule() == nil || n.orphan || n.inTrash() || n.data.Secured() || !n.data.Undelivered() && !n.data.Stranded() {
+	if n.c.Rule() == nil || !n.life.Linked() || n.data.Secured() || !n.data.Undelivered() && !n.data.Stranded() {
 		return
 	}
 	err := status.Errorf(status.Stale, "inode %d was removed, or moved out of the credential's directory", n.ino)
@@ -89,6 +81,11 @@ func (n *node) reportLeft() {
 func (n *node) confirm(r inode.Rights) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	return n.keepOnly(r)
+}
+
+// keepOnly is confirm with mu held.
+func (n *node) keepOnly(r inode.Rights) bool {
 	loss := n.proto.Confirm(r)
 	if loss.Gone&inode.D != 0 {
 		n.dropNames()

@@ -124,7 +124,7 @@ func (p *policy) check(ctx context.Context, req func() wire.Message) error {
 		return err
 	}
 	if permit.For(bound, permit.Empty{}).Check(m) != nil {
-		return p.c.early.drain(ctx) // the master must know the inodes to agree
+		return p.c.async.drain(ctx) // the master must know the inodes to agree
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (p *policy) change(next *announcement) error {
 			return status.Errorf(status.Closed, "the client is closed")
 		}
 	}
-	return c.early.drain(c.ctx)
+	return c.async.drain(c.ctx)
 }
 
 // stranded says whether a file has dirty data without W.
@@ -235,7 +235,7 @@ func (p *policy) writeMapped() {
 	t := p.c.notifier()
 	for _, n := range p.c.table.all() {
 		n.mu.Lock()
-		open := n.opens > 0 && n.data != nil
+		open := n.life.Opens() > 0 && n.data != nil
 		n.mu.Unlock()
 		if open && t != nil {
 			t.Data(n.ino)

@@ -39,7 +39,7 @@ func (n *node) save(state *saved.State) {
 	if n.dirty() {
 		flags |= saved.Dirty
 	}
-	if n.loss.unreported() && !n.dead {
+	if n.loss.unreported() && !n.life.Freed() {
 		flags |= saved.Failed
 	}
 	if n.loss.state == lossFailsReads {
@@ -51,7 +51,7 @@ func (n *node) save(state *saved.State) {
 	if n.loss.state == lossOfEarlier {
 		flags |= saved.Earlier
 	}
-	if n.held {
+	if n.life.HeldForKernel() {
 		flags |= saved.Held
 	}
 	n.setMark(flags&(saved.Dirty|saved.Failed) != 0)
@@ -71,7 +71,7 @@ func (n *node) save(state *saved.State) {
 // dirty reports whether the death of this process would lose a write. mu is held.
 func (n *node) dirty() bool {
 	s, d := &n.saved, n.data
-	if s.durable != s.writes && (n.dead || !d.Undelivered() && !d.Stranded() && d.Durable(d.Stamp()) && d.Counted()) &&
+	if s.durable != s.writes && (n.life.Freed() || !d.Undelivered() && !d.Stranded() && d.Durable(d.Stamp()) && d.Counted()) &&
 		n.c.ctx.Err() == nil { // a client that ends drops its unanswered commits
 		s.durable = s.writes
 	}

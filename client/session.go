@@ -60,9 +60,9 @@ func (o sessionOwner) describe(open *wire.SessionOpen, nodes []*node) {
 	var claims reconnect.Claims
 	for _, n := range nodes {
 		n.mu.Lock()
-		h := wire.Held{Ino: n.ino, Rights: n.proto.Claim(), Open: n.opens > 0 || n.told}
+		h := wire.Held{Ino: n.ino, Rights: n.proto.Claim(), Open: n.life.InUse()}
 		if h.Open {
-			n.told = true
+			n.life.Hold()
 		}
 		n.mu.Unlock()
 		n.unpin()
@@ -72,7 +72,7 @@ func (o sessionOwner) describe(open *wire.SessionOpen, nodes []*node) {
 }
 
 // Began starts the intent log of a new session.
-func (o sessionOwner) Began(id uint64, cluster string) { o.c.early.begin(id, cluster) }
+func (o sessionOwner) Began(id uint64, cluster string) { o.c.async.begin(id, cluster) }
 
 // Kept takes away the capabilities that the master no longer confirms.
 func (o sessionOwner) Kept(kept []wire.Held) { o.confirm(o.c.table.all(), kept) }
@@ -120,7 +120,7 @@ func (o sessionOwner) Rule(r *auth.Rule) {
 }
 
 // Lost fails what was to be sent.
-func (o sessionOwner) Lost() { o.c.early.lost() }
+func (o sessionOwner) Lost() { o.c.async.lost() }
 
 // Ping learns from the answer how much space is left.
 func (o sessionOwner) Ping() func(*link.Reply) {
@@ -153,7 +153,7 @@ func (c *Client) forgetAll(t Notifier, pages bool) {
 	}
 	for _, n := range all {
 		n.mu.Lock()
-		known, open := n.proto.Claim()&(inode.R|inode.W) != 0, n.opens > 0 && n.data != nil
+		known, open := n.proto.Claim()&(inode.R|inode.W) != 0, n.life.Opens() > 0 && n.data != nil
 		n.mu.Unlock()
 		if known {
 			t.Attr(n.ino)

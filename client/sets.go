@@ -3,10 +3,7 @@ package client
 import (
 	"context"
 
-	"github.com/varvefs/varve/client/meta"
-	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -21,30 +18,10 @@ import (
 // settable are the parts of a SetAttr that can be made early.
 const settable = wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime | wire.SetMtime | wire.SetAtimeNow | wire.SetMtimeNow | wire.SetKill
 
-// settable says whether attributes may be changed early. mu is held.
-func (n *node) settable() bool {
-	if !n.can(inode.W) || !n.known || n.dead || n.guarded() {
-		return false
-	}
-	if n.unheld() || n.leaving > 0 && n.attr.Nlink <= 1 { // it may be about to be
-		return false
-	}
-	switch n.attr.Kind {
-	case inode.File:
-		return n.proto.W() == fileproto.WLent
-	case inode.Dir:
-		return n.changeable()
-	}
-	return true
-}
-
-// queueable is settable for a change that goes through the line. mu is held.
-func (n *node) queueable() bool { return n.settable() && (n.data == nil || !n.data.Setting()) }
-
 // setEarly carries out a SetAttr before the master knows of it; ok false: it
 // cannot, and nothing has happened.
 func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out Node, ok bool) {
-	if set.Valid&^settable != 0 || !c.early.ready() {
+	if set.Valid&^settable != 0 || !c.async.ready() {
 		return Node{}, false
 	}
 	if set.ClearIDs && c.ses.Features().Has(wire.Release6) {
@@ -57,7 +34,7 @@ func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out 
 		n.leave(inode.W)
 		set.Mode = set.ModeAfter(n.attr.Mode)
 	}
-	if !n.settable() || n.data != nil && n.data.Outgrown(n.proto.Becomes(set)) {
+	if !n.proto.Settable() || n.data != nil && n.data.Outgrown(n.proto.Becomes(set)) {
 		return Node{}, false
 	}
 	n.set(set)
@@ -71,42 +48,14 @@ func (n *node) set(set *wire.SetAttr) {
 	n.xattrs.edits++ // an access list follows the mode
 	n.setAttrs(set)
 	if n.attr.Kind != inode.File {
-		n.enqueue(set)
+		n.proto.Enqueue(set)
 		return
 	}
 	kills := set.Valid&(wire.SetUid|wire.SetGid|wire.SetKill) != 0 // also what another mount sets if W is lost
-	n.file().Set(n.c.now(), setsOf(set), kills, n.c.early.note(set))
-	if n.setting > 0 || n.fetched && n.queueable() {
+	n.file().Set(n.c.now(), setsOf(set), kills, n.c.async.note(set))
+	if n.proto.Setting() || n.fetched && n.proto.Queueable() {
 		n.enqueueSets()
 	}
-}
-
-// enqueue puts a change of attributes into the line that has been carried out here. mu is held.
-func (n *node) enqueue(req wire.Message) {
-	n.used = n.c.now()
-	n.setting++
-	n.begun(1)
-	a := n.attrChange(req, nil)
-	if n.attr.Kind == inode.Dir {
-		a.Quiet, a.Free = n.ino, false
-	}
-	n.pin()
-	n.c.early.add(a)
-}
-
-// attrChange is a change of the attributes of n alone. out (may be nil) receives the answer.
-func (n *node) attrChange(req wire.Message, out *Node) *change {
-	reply := &wire.AttrReply{}
-	a := &change{Op: meta.Op{
-		Req: req, Reply: reply, Inodes: []inode.Ino{n.ino}, Made: n.ino, Free: true, Stamp: true,
-	}}
-	a.install = func(k *session.Call, err error) {
-		answer := n.take(k, a, outcome{rights: reply.Rights, attr: &reply.Attr}, err)
-		if out != nil {
-			*out = answer
-		}
-	}
-	return a
 }
 
 // enqueueSets puts what a Commit was to tell of mode, owner and access time into the line. mu is held.
@@ -125,30 +74,12 @@ func (n *node) enqueueSets() {
 		set.Valid |= wire.SetKill
 	}
 	noted, times := d.TakeSets()
-	n.enqueue(set)
+	n.proto.Enqueue(set)
 	if times { // the time of writing is left to the Commit
 		mtime := &wire.SetAttr{Ino: n.ino, Valid: wire.SetMtime, Mtime: a.Mtime, Early: set.Early}
-		d.Intend(n.c.early.note(mtime))
+		d.Intend(n.c.async.note(mtime))
 	}
-	n.c.early.noted(noted)
-}
-
-// timed sees to it that the master has the times that were shown here, when the line has brought
-// changes that the master stamps by its own clock. mu is held.
-func (n *node) timed() {
-	isDir := n.attr.Kind == inode.Dir
-	if !n.untimed || n.setting > 0 || isDir && n.early > 0 {
-		return
-	}
-	n.untimed = false
-	if n.dead || n.orphan || !n.known {
-		return
-	}
-	set := &wire.SetAttr{Ino: n.ino, Early: wire.Early{Time: n.attr.Ctime}}
-	if isDir {
-		set.Valid, set.Mtime = wire.SetMtime, n.attr.Mtime
-	}
-	n.enqueue(set)
+	n.c.async.noted(noted)
 }
 
 // resolve replaces "now" by the time that it is, here. The ctime never goes back.
@@ -186,13 +117,13 @@ func setsOf(set *wire.SetAttr) uint32 {
 func (n *node) tell(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err := n.awaitLogged(ctx); err != nil {
+	if err := n.proto.AwaitLogged(ctx); err != nil {
 		return err
 	}
 	if n.data == nil {
 		return nil
 	}
-	for !n.dead && n.data.Setting() {
+	for !n.life.Freed() && n.data.Setting() {
 		if err := n.await(ctx); err != nil {
 			return err
 		}

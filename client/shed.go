@@ -129,7 +129,7 @@ func (c *Client) candidates(want func(*node) bool) (list []evictedNode) {
 // mayGo reports whether only the caller has pinned the node. A directory stays while the kernel may have its names: a
 // revocation that came meanwhile would not wait until the kernel has been told. mu is held.
 func (n *node) mayGo() bool {
-	return n.pins.Load() == 1 && !n.active && !n.held && !n.c.finishing() &&
+	return n.pins.Load() == 1 && !n.active && !n.life.HeldForKernel() && !n.c.finishing() &&
 		(n.dir == nil || n.dir.kernel.until == 0 || n.c.now() >= n.dir.kernel.until+lentSlack)
 }
 

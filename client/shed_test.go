@@ -151,7 +151,7 @@ func TestRemovedNodesGo(t *testing.T) {
 	c.withNode(dir.Attr.Ino, func(n *node) { n.dir.kernel.until = -lentSlack })
 	eventually(t, "the nodes go", func() bool {
 		c.withNode(f.Ino(), func(n *node) {
-			if n.pages.valid && n.dead {
+			if n.pages.valid && n.life.Freed() {
 				t.Error("a removed file has pages")
 			}
 		})

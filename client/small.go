@@ -16,7 +16,7 @@ type smallFiles struct {
 
 // sendSoon has what was written to n sent with the next small files. mu is held.
 func (n *node) sendSoon() {
-	if n.making {
+	if n.proto.Making() {
 		return // it has no lease yet; made calls again
 	}
 	s := &n.c.small
@@ -47,7 +47,7 @@ func (c *Client) sendTogether(nodes []*node) {
 	used := make(map[*link.Conn]struct{})
 	for _, n := range nodes {
 		n.mu.Lock()
-		if n.data != nil && !n.dead && !n.limbo {
+		if n.data != nil && n.life.KeepsWrites() {
 			n.data.Push()
 			n.data.workHere(func(conn *link.Conn) { used[conn] = struct{}{} })
 		}

@@ -87,11 +87,11 @@ func (c *Client) succeed(ctx context.Context) error {
 // inheritIntents takes the intent log of the dead process, and reads its changes. It waits for no file, unless that
 // process has crashed and left no shared memory.
 func (c *Client) inheritIntents(s *succession) {
-	c.early = newEarly(c)
+	c.async = newAsyncOps(c)
 	origin := c.state.Origin()
-	c.early.session, c.early.cluster = s.session, origin.Cluster
+	c.async.session, c.async.cluster = s.session, origin.Cluster
 	if origin.Intents == "" {
-		c.early.seekLog(c.ctx)
+		c.async.seekLog(c.ctx)
 		return
 	}
 	log, err := attachIntents(origin.IntentsMemory)
@@ -115,11 +115,11 @@ func (c *Client) inheritIntents(s *succession) {
 	if log == nil {
 		if log, err = newIntents(); err != nil {
 			c.ses.SaveIntents("")
-			c.early.disk.Set(err)
+			c.async.disk.Set(err)
 			return
 		}
 	}
-	c.early.install(log, origin.Intents, nil, len(s.changes) > 0)
+	c.async.install(log, origin.Intents, nil, len(s.changes) > 0)
 }
 
 // intentsLost fails the next fsync of all that the dead process could change without the master.
@@ -145,13 +145,13 @@ func (s *succession) replay(ctx context.Context, c *Client) error {
 	if err := c.ses.Replay(ctx, s.session, batches, func(m wire.Message, err error) { s.refused(c, m, err) }); err != nil {
 		return err
 	}
-	c.early.mu.Lock()
-	if log := c.early.file; log != nil {
+	c.async.mu.Lock()
+	if log := c.async.file; log != nil {
 		log.Begin(c.ses.ID(), c.ses.Cluster())
 	}
-	c.early.mu.Unlock()
+	c.async.mu.Unlock()
 	if len(s.changes) > 0 {
-		c.early.copy().Persist()
+		c.async.copy().Persist()
 	}
 	c.state.Session.Replay.Store(0)
 	for ino := range s.parties {
@@ -200,7 +200,7 @@ func (s *succession) postpones(m *wire.Recall) bool {
 // opened is session.Config.Opened.
 func (c *Client) opened(reply *wire.SessionReply) {
 	if reply.Forked {
-		c.early.disown()
+		c.async.disown()
 	}
 	s := c.succession.Load()
 	if s == nil || !s.last.Load() {
@@ -214,9 +214,9 @@ func (c *Client) opened(reply *wire.SessionReply) {
 		return n != nil
 	})
 	if reply.Session == s.session {
-		c.early.mu.Lock()
-		c.early.numbers.left, c.early.numbers.lot = unused, lotLeast
-		c.early.mu.Unlock()
+		c.async.mu.Lock()
+		c.async.numbers.left, c.async.numbers.lot = unused, lotLeast
+		c.async.mu.Unlock()
 	}
 	c.succession.Store(nil)
 	close(s.done)

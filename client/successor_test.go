@@ -80,7 +80,7 @@ func (l *lineage) kill() {
 	c := l.Client
 	c.closing.Store(true)
 	c.stop()
-	l.t.Cleanup(func() { c.early.close(false) })
+	l.t.Cleanup(func() { c.async.close(false) })
 	l.proxy.part(false)
 	l.proxy.mute.Store(false)
 }
@@ -249,9 +249,9 @@ func TestSuccessorWithoutIntentLog(t *testing.T) {
 	l.proxy.mute.Store(true)
 	made, err := l.OpenDir(bg, mkdir(t, l.Client, d.Ino(), "made"))
 	noError(t, err)
-	l.early.file.memory.Remove()
+	l.async.file.memory.Remove()
 	l.kill()
-	l.early.close(false)
+	l.async.close(false)
 	noError(t, os.Remove(l.config.Intents))
 	f, lost := d.file, made.file
 	l.restart(&f, &lost)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"os"
-	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 
@@ -66,7 +65,7 @@ func Unsynced(file *os.File) (list []inode.Ino, _ error) {
 // Drain makes the bytes durable that were written before it and waits for a master, so that Suspend has little to do.
 // Calls go on meanwhile.
 func (c *Client) Drain(ctx context.Context) error {
-	c.early.push()
+	c.async.push()
 	done := make(chan struct{})
 	c.spawn(func() {
 		defer close(done)
@@ -115,7 +114,7 @@ func (c *Client) Suspend(ctx context.Context) error {
 
 // flushCopies brings the files of mount.state up to date. A successor of 0.6.0 reads them.
 func (c *Client) flushCopies() {
-	c.early.flush()
+	c.async.flush()
 	if marks := c.marks.Load(); marks != nil {
 		marks.Flush()
 	}
@@ -123,7 +122,7 @@ func (c *Client) flushCopies() {
 
 // Backlog is a number that changes for as long as Suspend makes progress.
 func Backlog(c *Client) int64 {
-	_, changes := c.early.progress()
+	_, changes := c.async.progress()
 	bytes := c.budget.inUse()
 	c.taskMu.Lock()
 	defer c.taskMu.Unlock()
@@ -133,17 +132,13 @@ func Backlog(c *Client) int64 {
 // writeAll has everything written and committed, and returns false if ctx or the client is over first. It sends nothing
 // itself, so that a file whose chunkservers are away holds up neither the others nor the caller.
 func (c *Client) writeAll(ctx context.Context) bool {
-	for wait := time.Millisecond / 2; ; wait = min(wait+wait/8, drainLongest) {
-		c.early.push()
+	return c.sweepUntil(ctx, true, func() bool {
+		c.async.push()
 		nodes := c.hastenAll(true)
 		unpinAll(nodes)
-		if _, changes := c.early.progress(); len(nodes) == 0 && changes == 0 {
-			return true
-		}
-		if c.sweep(true); !c.sleep(ctx, wait) {
-			return false
-		}
-	}
+		_, changes := c.async.progress()
+		return len(nodes) == 0 && changes == 0
+	})
 }
 
 func (c *Client) suspendError(ctx context.Context) error {
@@ -169,7 +164,7 @@ func (c *Client) hastenAll(paused bool) []*node {
 		if n.proto.EndHold(); paused {
 			n.proto.EndSplit()
 		}
-		if !n.dead {
+		if !n.life.Freed() {
 			n.data.Hasten(c.now())
 		}
 		n.mu.Unlock()

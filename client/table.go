@@ -108,7 +108,7 @@ func (t *table) evict() {
 // needed reports whether a node is in use, an fsync has to fail, or a revocation must be able to tell the kernel its
 // names. mu is held.
 func (t *table) needed(n *node) bool {
-	return n.pins.Load() > 0 || n.held || n.loss.unreported() && !n.dead || n.dir != nil && n.dir.kernel.until > t.c.now()
+	return n.pins.Load() > 0 || n.life.HeldForKernel() || n.loss.unreported() && !n.life.Freed() || n.dir != nil && n.dir.kernel.until > t.c.now()
 }
 
 // remove takes out a node that is not needed. mu is held.

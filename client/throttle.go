@@ -84,9 +84,9 @@ func (c *Client) serveThrottle(r *link.Request) {
 func (c *Client) shrinkBuffers(r auth.Rates) {
 	ctx, cancel := context.WithTimeout(c.ctx, settlePatience)
 	defer cancel()
-	for r.Write > 0 && c.budget.overWindow() || r.Ops > 0 && c.early.overWindow() {
+	for r.Write > 0 && c.budget.overWindow() || r.Ops > 0 && c.async.overWindow() {
 		c.budget.press()
-		if c.early.push(); !c.sleep(ctx, time.Millisecond) {
+		if c.async.push(); !c.sleep(ctx, time.Millisecond) {
 			return
 		}
 	}
@@ -139,7 +139,7 @@ func (c *Client) Limited() bool {
 func (c *Client) OutlastLimits(ctx context.Context) (context.Context, context.CancelFunc) {
 	limited := c.Limited()
 	progress := func() uint64 {
-		ended, _ := c.early.progress()
+		ended, _ := c.async.progress()
 		c.budget.mu.Lock()
 		defer c.budget.mu.Unlock()
 		return ended + c.budget.answers + c.activity.read.Load()
@@ -206,7 +206,7 @@ func (b *budget) overWindow() bool {
 }
 
 // overWindow says whether more async operations are open than the window allows.
-func (e *early) overWindow() bool {
+func (e *asyncOps) overWindow() bool {
 	_, open := e.progress()
 	window := e.c.asyncWindow.Load()
 	return window > 0 && int64(open) > window

@@ -30,7 +30,7 @@ func TestRenameFollowsRemovalsBelow(t *testing.T) {
 		must(err)
 		must(c.Remove(bg, dir, "f", false))
 		must(c.Rename(bg, top, name, []inode.Ino{top, c.Root()}[i%2], name+"-new", 0))
-		must(c.early.drain(bg))
+		must(c.async.drain(bg))
 		at := c.Root()
 		for _, part := range []string{inode.TrashName, "top", name} {
 			a, err := c.Lookup(bg, at, part)

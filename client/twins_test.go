@@ -47,7 +47,7 @@ func compareShard(t *testing.T, life twinLife, shard uint64) {
 			continue
 		}
 		here, there := mkdir(t, async, one, fmt.Sprint(seed)), mkdir(t, direct, two, fmt.Sprint(seed))
-		if err := async.early.drain(bg); err != nil {
+		if err := async.async.drain(bg); err != nil {
 			t.Fatal(err)
 		}
 		if seed%3 == 0 { // the connection to the master breaks on the way
@@ -100,7 +100,7 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 	t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err := errors.Join(n.awaitLogged(bg), n.proto.FlushDurable(bg)); err != nil {
+	if err := errors.Join(n.proto.AwaitLogged(bg), n.proto.FlushDurable(bg)); err != nil {
 		t.Fatal(err)
 	}
 	if !n.data.Claim() {

@@ -93,13 +93,13 @@ func (d *fileData) effect(e *writeback.Effect) {
 	case writeback.Harden:
 		d.startSync(e.Chunk)
 	case writeback.Noted:
-		n.c.early.noted(e.Intents)
+		n.c.async.noted(e.Intents)
 	case writeback.Small:
 		d.keep(e.Buf.Bytes[:e.Len])
 		e.Buf.Release()
 	case writeback.Lost:
 		d.gaveUp = true
-		n.c.early.watch(n)
+		n.c.async.watch(n)
 		n.c.met.lost.Add(int(e.Bytes))
 		log.Error("unwritten data is lost", "inode", uint64(n.ino), "chunk", e.Chunk.Index(), "bytes", e.Bytes, "err", e.Err)
 	case writeback.Forfeit:
@@ -129,7 +129,7 @@ func (d *fileData) effect(e *writeback.Effect) {
 // During a truncation, which bars the file, they may be about to go. n.mu is held.
 func (d *fileData) keep(p []byte) {
 	n := d.n
-	if uint64(len(p)) != n.attr.Size || d.Covers(0, 0, uint32(len(p))) || n.dead || n.orphan || n.caps.Barred() {
+	if uint64(len(p)) != n.attr.Size || d.Covers(0, 0, uint32(len(p))) || !n.life.Reachable() || n.caps.Barred() {
 		return
 	}
 	n.c.reader.Keep(readFile{n}, p)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -107,21 +108,21 @@ func (c *Client) changeXattr(ctx context.Context, ino inode.Ino, name string, re
 		return status.ReadOnly
 	}
 	if c.xattrEarly(ctx, n, req) {
-		c.early.persist(ctx, n)
+		c.async.persist(ctx, n)
 		return nil
 	}
 	if err := n.tell(ctx); err != nil {
 		return err
 	}
-	a := n.attrChange(req, nil)
-	take := a.install
-	a.install = func(k *session.Call, err error) {
+	a := n.proto.AttrChange(req, nil)
+	take := a.Install
+	a.Install = func(k fileproto.Call, err error) {
 		n.mu.Lock()
 		n.xattrs.invalidate(name)
 		n.mu.Unlock()
 		take(k, err)
 	}
-	err = c.early.ask(ctx, a)
+	err = c.proto.Ask(ctx, a)
 	n.missing(err)
 	return err
 }
@@ -176,12 +177,12 @@ func (c *Client) xattrEarly(ctx context.Context, n *node, req wire.Message) bool
 	if !isSet {
 		set = &wire.SetXattr{Name: req.(*wire.RemoveXattr).Name}
 	}
-	if !c.early.ready() || isSet && !c.early.mayAdd() {
+	if !c.async.ready() || isSet && !c.proto.Host.Ready(true) {
 		return false
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.needsW(ctx); !n.queueable() || !n.xattrs.complete(&n.attr) {
+	if n.needsW(ctx); !n.proto.Queueable() || !n.xattrs.complete(&n.attr) {
 		return false
 	}
 	var code status.Code
@@ -213,6 +214,6 @@ func (c *Client) xattrEarly(ctx context.Context, n *node, req wire.Message) bool
 	if set.Queued = c.wallTime(); !isSet {
 		req.(*wire.RemoveXattr).Queued = set.Queued
 	}
-	n.enqueue(req)
+	n.proto.Enqueue(req)
 	return true
 }

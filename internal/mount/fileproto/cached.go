@@ -53,12 +53,12 @@ func (f *Inode) outdate() {
 
 // staysBacked reports whether a revocation that is about to begin leaves D on an open file whose pages are valid.
 func (f *Inode) staysBacked(keep inode.Rights) bool {
-	return keep == inode.D && f.attr.Kind == inode.File && f.owner.Presence().Open &&
+	return keep == inode.D && f.attr.Kind == inode.File && f.life.Opens() > 0 &&
 		f.Claim().Allows()&inode.R != 0 && !f.caps.Revoking(inode.R)
 }
 
 // revoked drops what was cached under R, and sets it.KeepsPages if the kernel may keep the file's pages.
 func (f *Inode) revoked(it *Revocation) {
 	f.forget()
-	it.KeepsPages = it.KeepsPages || f.cached.version != 0 && f.attr.Kind != inode.Symlink && !f.owner.Presence().Open
+	it.KeepsPages = it.KeepsPages || f.cached.version != 0 && f.attr.Kind != inode.Symlink && f.life.Opens() == 0
 }

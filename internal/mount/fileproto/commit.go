@@ -33,7 +33,7 @@ func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) e
 		case ok:
 			c.req.Files, c.files = append(c.req.Files, file), append(c.files, f)
 		default:
-			if !*f.dead && !f.owner.Presence().Making && (!f.holdsW() || f.data.Stranded()) {
+			if !f.life.Freed() && !f.owner.Presence().Making && (!f.holdsW() || f.data.Stranded()) {
 				c.last = status.Errorf(status.NoLease, "inode %d: capability W was lost", f.ino)
 			}
 			f.data.Unclaim()
@@ -102,7 +102,7 @@ func (f *Inode) Tend(flush bool) {
 	switch {
 	case f.data.Stranded():
 		f.regain()
-	case flush && f.FlushDurable(f.m.Life) != nil, *f.dead:
+	case flush && f.FlushDurable(f.m.Life) != nil, f.life.Freed():
 	default:
 		_ = f.Commit(f.m.Life, writeback.CommitNews)
 		return
@@ -114,7 +114,7 @@ func (f *Inode) Tend(flush bool) {
 func (f *Inode) Compose(how writeback.How) (wire.CommitFile, bool) {
 	f.owner.Composing()
 	p := f.owner.Presence()
-	if *f.dead || p.Making || !f.holdsW() {
+	if f.life.Freed() || p.Making || !f.holdsW() {
 		return wire.CommitFile{}, false
 	}
 	a, closed := f.attr, f.Closed()
@@ -139,7 +139,7 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 	}
 	d := f.data
 	defer d.Unclaim()
-	if *f.dead && err != nil {
+	if f.life.Freed() && err != nil {
 		err = status.Stale // whatever the answer was
 	}
 	if m.DropW { // unless W was lost with a connection meanwhile
@@ -153,7 +153,7 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 		d.Disown()
 	}
 	switch {
-	case *f.dead:
+	case f.life.Freed():
 		return nil
 	case Gone(err):
 		f.Bury()

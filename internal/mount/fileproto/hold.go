@@ -95,7 +95,7 @@ func (f *Inode) leaseEarly(w *writeback.Chunk) {
 		err := f.m.Host.Call(f.m.Life, req, &reply, nil)
 		f.owner.Lock()
 		defer f.owner.Unlock()
-		if err == nil && !*f.dead && losses == d.Losses() {
+		if err == nil && !f.life.Freed() && losses == d.Losses() {
 			w.Offered(reply.Chunks)
 		}
 		w.Leave()

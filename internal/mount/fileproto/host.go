@@ -132,8 +132,6 @@ type Cache interface {
 	WasSet(*wire.SetAttr)
 	// CutFailed reports a truncation with an unknown outcome. dropped: dirty data behind the new size is gone.
 	CutFailed(err error, dropped bool)
-	// ReportOpen reports whether the answer to a revocation must say that the inode is open here.
-	ReportOpen() bool
 }
 
 // Presence is the state of an inode that the mount keeps outside this package.
@@ -143,7 +141,6 @@ type Presence struct {
 	Setting bool // unanswered async operations change the attributes
 	Dir     bool
 	Closed  bool // no program has it open, or the mount is ending
-	Open    bool // a program has it open
 	Paced   bool // a write to it waits for room in the write buffer
 }
 

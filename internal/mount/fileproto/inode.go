@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mount/lifecycle"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -18,7 +19,7 @@ type State struct {
 	Caps  *caps.State
 	Attr  *inode.Attr // with the local changes that W allows
 	Known *bool       // Attr was filled under a capability that is still held
-	Dead  *bool       // the inode exists no more
+	Life  *lifecycle.Inode
 }
 
 // Inode runs the protocol of one inode.
@@ -29,7 +30,7 @@ type Inode struct {
 	caps  *caps.State
 	attr  *inode.Attr
 	known *bool
-	dead  *bool
+	life  *lifecycle.Inode
 	data  *writeback.File // nil: the file was neither read nor written
 	alone [1]*Inode       // the Inode itself, for calls that take a list
 
@@ -43,8 +44,29 @@ type Inode struct {
 
 // Init prepares a zero Inode, which must not be copied afterwards.
 func (f *Inode) Init(m *Mount, owner Owner, ino inode.Ino, s State) {
-	*f = Inode{m: m, owner: owner, ino: ino, caps: s.Caps, attr: s.Attr, known: s.Known, dead: s.Dead, alone: [1]*Inode{f}}
+	*f = Inode{m: m, owner: owner, ino: ino, caps: s.Caps, attr: s.Attr, known: s.Known, life: s.Life, alone: [1]*Inode{f}}
 }
+
+// Ino is the inode's number. It needs no lock.
+func (f *Inode) Ino() inode.Ino { return f.ino }
+
+// Caps returns State.Caps.
+func (f *Inode) Caps() *caps.State { return f.caps }
+
+// Attr returns State.Attr.
+func (f *Inode) Attr() *inode.Attr { return f.attr }
+
+// Life returns State.Life.
+func (f *Inode) Life() *lifecycle.Inode { return f.life }
+
+// Known reads State.Known.
+func (f *Inode) Known() bool { return *f.known }
+
+// SetKnown writes State.Known.
+func (f *Inode) SetKnown(known bool) { *f.known = known }
+
+// Data returns the write-back of Attach, or nil.
+func (f *Inode) Data() *writeback.File { return f.data }
 
 // Attach sets the file's write-back state.
 func (f *Inode) Attach(data *writeback.File) { f.data = data }
@@ -112,7 +134,8 @@ func (f *Inode) AwaitMade(ctx context.Context) error {
 // Bury marks the inode as gone, and drops its capabilities, cached data and dirty data.
 func (f *Inode) Bury() {
 	f.owner.Burying()
-	*f.dead, *f.known = true, false
+	f.life.Free()
+	*f.known = false
 	f.caps.Drop(caps.All)
 	f.cached.backed = false
 	f.outdate()

@@ -18,7 +18,7 @@ func (f *Inode) Is() wire.Note { return wire.Note{Size: f.attr.Size, Mtime: f.at
 // NoteCopies returns how many replicas a chunk needs for a wire.Note to replace the commit of an fsync. It returns 0 if
 // no note may be used, as when the master has to learn more than size and mtime.
 func (f *Inode) NoteCopies() int {
-	if !f.Can(inode.W) || *f.dead || f.owner.Presence().Async || f.caps.Barred() {
+	if !f.Can(inode.W) || f.life.Freed() || f.owner.Presence().Async || f.caps.Barred() {
 		return 0
 	}
 	if f.attr.Mtime > f.attr.Ctime {
@@ -66,9 +66,9 @@ func (f *Inode) Touch(end uint64) {
 // the file and keeps writers out; after an error the file is no longer claimed.
 func (f *Inode) endNotes(ctx context.Context, is wire.Note) error {
 	d := f.data
-	for !*f.dead && f.holdsW() && (d.Outgrown(is) || is.Size > f.attr.Size && f.owner.Owes()) {
+	for !f.life.Freed() && f.holdsW() && (d.Outgrown(is) || is.Size > f.attr.Size && f.owner.Owes()) {
 		err := f.FlushDurable(ctx)
-		for err == nil && !*f.dead && !d.AtRest() {
+		for err == nil && !f.life.Freed() && !d.AtRest() {
 			err = f.Wait(ctx)
 		}
 		if err != nil {

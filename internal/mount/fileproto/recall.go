@@ -151,7 +151,8 @@ func (m *Mount) answer(items []*Revocation, began int64, answer func(*wire.Recal
 		if it.Gone&inode.R != 0 && !it.KeepsPages {
 			f.cached.backed = false
 		}
-		if f.owner.ReportOpen() {
+		if f.life.Opens() > 0 {
+			f.life.Hold()
 			reply.Open = append(reply.Open, f.ino)
 		}
 		f.owner.Unlock()

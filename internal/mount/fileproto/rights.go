@@ -147,6 +147,7 @@ func (f *Inode) learn(a *inode.Attr) {
 			attr.Blocks = local.Blocks
 		}
 	}
+	f.life.Learn(attr)
 	f.owner.Learned(attr.Mode != local.Mode || attr.Flags != local.Flags)
 }
 
@@ -158,7 +159,7 @@ func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
 	}
 	for limit := retryLeast; ; {
 		switch phase := f.Phase(r); {
-		case *f.dead:
+		case f.life.Freed():
 			return status.Errorf(status.Stale, "inode %d", f.ino)
 		case phase == caps.Lent:
 			f.caps.Use(r)
@@ -255,7 +256,7 @@ func (f *Inode) acquire(ctx context.Context, r inode.Rights, ifFree bool) (got b
 				f.beginShare(&reply.Attr)
 			}
 			f.Learn(&reply.Attr)
-			if !*f.dead && f.Phase(r) == caps.Lent && !k.Abandoned() {
+			if !f.life.Freed() && f.Phase(r) == caps.Lent && !k.Abandoned() {
 				f.caps.Use(r)
 				f.beginHold(r)
 				got = true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mount/lifecycle"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -17,10 +18,11 @@ import (
 type stub struct {
 	Host
 	Owner
-	f           Inode
-	caps        caps.State
-	attr        inode.Attr
-	known, dead bool
+	f     Inode
+	caps  caps.State
+	attr  inode.Attr
+	known bool
+	life  lifecycle.Inode
 
 	now      int64
 	lapsed   bool
@@ -31,7 +33,7 @@ type stub struct {
 
 func newStub(ctx context.Context) *stub {
 	s := new(stub)
-	s.f.Init(&Mount{Host: s, Life: ctx}, s, 2, State{Caps: &s.caps, Attr: &s.attr, Known: &s.known, Dead: &s.dead})
+	s.f.Init(&Mount{Host: s, Life: ctx}, s, 2, State{Caps: &s.caps, Attr: &s.attr, Known: &s.known, Life: &s.life})
 	return s
 }
 

@@ -36,7 +36,7 @@ func (f *Inode) Step(w *writeback.Chunk, s *writeback.Step) bool {
 }
 
 // over reports whether the inode is gone or the mount has ended.
-func (f *Inode) over() bool { return *f.dead || f.m.ended() }
+func (f *Inode) over() bool { return f.life.Freed() || f.m.ended() }
 
 // askLease asks for the write lease of a chunk.
 func (f *Inode) askLease(w *writeback.Chunk, s *writeback.Step) {

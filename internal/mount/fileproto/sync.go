@@ -16,7 +16,7 @@ import (
 // times have changed. A retryable error means that a failure or another mount has interfered.
 func (f *Inode) fsyncOnce(ctx context.Context, datasync bool) error {
 	// 1. If W was lost with dirty data, wait until the data is either writable again or given up.
-	for !*f.dead && f.data != nil && f.data.Stranded() {
+	for !f.life.Freed() && f.data != nil && f.data.Stranded() {
 		if err := f.Wait(ctx); err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (f *Inode) fsyncOnce(ctx context.Context, datasync bool) error {
 
 	// 7. Check that the result still holds.
 	switch {
-	case !*f.dead && !d.Counted():
+	case !f.life.Freed() && !d.Counted():
 		return errTruncated
 	case losses != d.Losses():
 		return errLostW
@@ -161,7 +161,7 @@ func (f *Inode) Flush(ctx context.Context) error {
 		f.owner.Work(ctx, mine)
 	}
 	f.Dispatch() // the caller looks at failures next
-	for !*f.dead && !d.Settled(stamp) {
+	for !f.life.Freed() && !d.Settled(stamp) {
 		if err := f.Wait(ctx); err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (f *Inode) FlushDurable(ctx context.Context) error {
 }
 
 // durable reports whether the writes up to stamp are on the disks of all replicas, or the file is gone.
-func (f *Inode) durable(stamp uint64) bool { return *f.dead || f.data.Durable(stamp) }
+func (f *Inode) durable(stamp uint64) bool { return f.life.Freed() || f.data.Durable(stamp) }
 
 // timesCommit is a Commit of a file's times that runs in parallel with the write-back of an fsync.
 type timesCommit struct {
@@ -206,7 +206,7 @@ type timesCommit struct {
 // startTimesCommit starts the commit of a file of which the master lacks only times. It returns nil if the master lacks
 // more, or nothing.
 func (f *Inode) startTimesCommit() *timesCommit {
-	if *f.dead || !f.holdsW() || !f.data.ClaimTimes(f.attr.Size) {
+	if f.life.Freed() || !f.holdsW() || !f.data.ClaimTimes(f.attr.Size) {
 		return nil
 	}
 	t := new(timesCommit)
@@ -238,7 +238,7 @@ func (f *Inode) awaitTimesCommit(t *timesCommit) error {
 // commitAttrs commits what an fsync needs the master to know, after any commit or truncation in flight. current is the
 // size and mtime at the start of the pass.
 func (f *Inode) commitAttrs(ctx context.Context, datasync bool, current wire.Note) error {
-	for !*f.dead {
+	for !f.life.Freed() {
 		switch f.data.Awaits(datasync, current) {
 		case writeback.ForNothing:
 			return nil

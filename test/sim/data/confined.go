@@ -68,7 +68,7 @@ func (a *access) readAll(m *mount) {
 		m.file(ino).all()
 	}
 	for _, e := range a.entries {
-		if e.logged.Dir == 0 || e.moving > 0 || e.unsure {
+		if e.proto.Async() || e.moving || e.unsure {
 			continue // it went with its process, or that was told of the loss
 		}
 		if ino, _ := st.Lookup(e.name.Dir, e.name.Name); ino != e.ino {

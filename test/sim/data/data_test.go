@@ -29,6 +29,7 @@ var worlds = []struct {
 	{"kept", 48, RunWithKeptCaches, 2},
 	{"ssds", 36, RunWithSSDs, 3},
 	{"names", 100, RunWithNames, 6},
+	{"lives", 60, RunWithLives, 3},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -67,6 +68,11 @@ func TestSeeds(t *testing.T) {
 			for path, n := range sum.Names {
 				if kind.name == "names" && runs >= kind.seeds && n < runs/30 {
 					t.Errorf("%d seeds with only %d of these: %s", runs, n, namePaths[path])
+				}
+			}
+			for path, n := range sum.Lives {
+				if kind.name == "lives" && runs >= kind.seeds && n < runs/2 {
+					t.Errorf("%d seeds with only %d of these: %s", runs, n, lifePaths[path])
 				}
 			}
 			for path, n := range sum.Stripes {
@@ -122,6 +128,9 @@ func (s *Stats) add(o *Stats) {
 	}
 	for path, n := range o.Names {
 		s.Names[path] += n
+	}
+	for path, n := range o.Lives {
+		s.Lives[path] += n
 	}
 	for kind, n := range o.Disasters {
 		s.Disasters[kind] += n

@@ -10,7 +10,8 @@
 // changelog (journal.Manual), the segment stores (segment.Manual) on engine/sim, connections but
 // for sockets (link.Manual), the chunkserver's rules and orders (internal/chunkd/replica), and of the mount the
 // packages that decide about written data, capabilities and locations (client/writeback, client/caps, internal/mount/layout),
-// and about reconnection (internal/mount/reconnect), and the protocol of a file (internal/mount/fileproto, internal/mount/revoke).
+// and about reconnection (internal/mount/reconnect), and the protocol of a file (internal/mount/fileproto, internal/mount/revoke),
+// and that of names and open files (internal/mount/nameproto, internal/mount/lifecycle).
 //
 // What is modelled is the code around those that consists of goroutines, locks, timers and sockets:
 //   - Of package chunkd: dispatching requests, joining the answers of disk and chain to a write, the hop timeout,
@@ -37,9 +38,9 @@
 //
 // TestSeeds/credentials has worlds of a second kind (access.go). All mounts but one have credentials, which an operator
 // narrows and revokes while directories and files are moved out of their roots, often together with a failover or a new
-// connection or session. These mounts also take locks, and make async metadata operations in the real queue of
-// client/meta. The master's gate and the rules of tokens and mappings are real. Modelled are what package client does
-// around them (guest.go, async.go, locks.go) and the chunkserver's table of revocations; a key is believed without a
+// connection or session. These mounts also take locks, and make async metadata operations (maker.go).
+// The master's gate and the rules of tokens and mappings are real. Modelled are what package client does
+// around them (guest.go, locks.go) and the chunkserver's table of revocations; a key is believed without a
 // handshake, and no process finishes the intent log of a killed one. confined.go says what must be true.
 //
 // TestSeeds/stripes has worlds of a third kind (coding.go), whose classes have small erasure codes and code chunks soon
@@ -81,9 +82,12 @@
 //
 // TestSeeds/names has worlds without chunkservers, in which programs look up, list and change the same few names, with and
 // without waiting for the master (naming.go). Mounts return and regain their capabilities, and live through failovers and
-// restored backups. The cache of names is real (internal/mount/dircache); names.go models the calls around it, and nametruth.go
+// restored backups. The cache of names is real (internal/mount/dircache); names.go models the calls that read it, and nametruth.go
 // says what it must answer.
 //
+// TestSeeds/lives has worlds of the first kind whose programs remove and replace files that are open, dirty or hard-linked,
+// with and without a trash (lives.go). lifetruth.go says what must be true of open files, and of names and their bytes.
+//
 // Situations that few seeds reach have scripted scenarios (scenario_test.go, disasters_test.go, names_test.go,
-// ssd_test.go, marks.go).
+// lives_test.go, ssd_test.go, marks.go).
 package data

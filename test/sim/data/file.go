@@ -11,6 +11,8 @@ import (
 	"github.com/varvefs/varve/internal/mount/dircache"
 	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/internal/mount/layout"
+	"github.com/varvefs/varve/internal/mount/lifecycle"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
@@ -21,7 +23,9 @@ type file struct {
 	m     *mount
 	ino   inode.Ino
 	cond  seed.Cond // anything here has changed
-	proto fileproto.Inode
+	proto nameproto.Inode
+	life  lifecycle.Inode
+	pins  int
 	caps  caps.State
 	attr  inode.Attr
 	known bool
@@ -29,7 +33,6 @@ type file struct {
 	data    writeback.File // what was written, and what becomes of it
 	layout  layout.Cache
 	cache   pageCache
-	opens   int  // by programs
 	timing  int  // so many programs set the time of writing beside others that use the file
 	half    bool // a truncation was begun that nobody has answered
 	forfeit error
@@ -37,7 +40,7 @@ type file struct {
 	weak    bool // what is not secured may be lost with W
 
 	// See names.go.
-	names    dircache.Dir
+	names    nameproto.Dir
 	lent     map[string]inode.Ino // the names that the kernel has
 	target   []byte
 	regained bool   // by a revalidation, and not used since
@@ -46,11 +49,12 @@ type file struct {
 	restores int    // of backups, when its capabilities last went back
 
 	// With async operations.
-	dir         bool
-	undelivered bool // the master lacked something when W was last asked for again
-	dead        bool // the master has called it stale
-	making      bool // the master does not know it yet
-	early       int  // async operations about it that have no answer
+	dir             bool
+	undelivered     bool   // the master lacked something when W was last asked for again
+	unsure          bool   // the master has refused an async operation on it, or the mount's lease has run out
+	references      int    // by programs that do not have it open
+	written, synced int    // counts of writes: all, and those known to be durable
+	flushed         uint64 // data.Stamp at the last close(2)
 }
 
 // writes names its unwritten data in a failure.
@@ -61,9 +65,9 @@ func (m *mount) file(ino inode.Ino) *file {
 	if f == nil {
 		f = &file{m: m, ino: ino, data: writeback.New(&m.cfg, ino, 0, 0)}
 		f.data.SetLayout(&f.layout)
-		f.proto.Init(&m.proto, fileOwner{f}, ino, fileproto.State{Caps: &f.caps, Attr: &f.attr, Known: &f.known, Dead: &f.dead})
+		f.proto.Init(&m.proto, fileOwner{f}, ino, fileproto.State{Caps: &f.caps, Attr: &f.attr, Known: &f.known, Life: &f.life})
 		f.proto.Attach(&f.data)
-		f.names, f.lent = dircache.New(mountHost{m}, &f.caps), map[string]inode.Ino{}
+		f.names.Dir, f.lent = dircache.New(mountHost{m}, &f.caps), map[string]inode.Ino{}
 		m.files[ino] = f
 	}
 	return f
@@ -109,6 +113,7 @@ func (f *file) put(off uint64, n uint64, p []byte) {
 	} else {
 		f.data.Zero(now, int64(off), int64(n), func(uint32) bool { return true })
 	}
+	f.written++
 	f.proto.Touch(end)
 	f.proto.Wrote(uint32(off/chunk.Size), len(p))
 	if urgent {
@@ -119,7 +124,7 @@ func (f *file) put(off uint64, n uint64, p []byte) {
 
 // set is ftruncate(2) or utimensat(2).
 func (f *file) set(m wire.SetAttr) error {
-	if m.Ino = f.ino; f.dead || !f.m.admit(&m) {
+	if m.Ino = f.ino; f.life.Freed() || !f.m.admit(&m) {
 		return status.Access
 	}
 	defer f.m.endChange()
@@ -130,7 +135,12 @@ func (f *file) set(m wire.SetAttr) error {
 // sync is fsync(2), or fdatasync(2).
 func (f *file) sync(datasync bool) error {
 	defer f.unlock()
-	return f.proto.Fsync(forever, datasync)
+	written := f.written
+	err := f.proto.Fsync(forever, datasync)
+	if err == nil {
+		f.synced = max(f.synced, written)
+	}
+	return err
 }
 
 func (f *file) enter(r inode.Rights) error {

@@ -134,7 +134,7 @@ func (k *keeping) release(r *record) {
 			delete(k.opened, r.ino)
 		}
 		quietly := func(*fileproto.Inode) fileproto.Verdict { return fileproto.GoQuietly }
-		m.proto.Return([]*fileproto.Inode{&m.file(r.ino).proto}, quietly)
+		m.proto.Return([]*fileproto.Inode{&m.file(r.ino).proto.Inode}, quietly)
 		return nil
 	})
 }
@@ -317,7 +317,7 @@ func (m *mount) revalidate(inos []inode.Ino) error {
 			if r.Rights == 0 {
 				continue
 			}
-			if f := m.file(r.Attr.Ino); !f.dead {
+			if f := m.file(r.Attr.Ino); !f.life.Freed() {
 				f.proto.Grant(k.Num, r.Rights, 0)
 				f.proto.Learn(&r.Attr)
 			}

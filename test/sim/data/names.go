@@ -1,17 +1,14 @@
 package data
 
 import (
-	"errors"
-
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/dircache"
 	"github.com/varvefs/varve/internal/mount/fileproto"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-// A mount's calls on names. Package dircache decides what is cached and answered, as in the product; the requests around
+// A mount's calls that read names. Package dircache decides what is cached and answered, as in the product; the requests around
 // it follow client/names.go, dir.go and revalidate.go.
 
 // nameState is what a mount has for names, beside the cache of each directory.
@@ -179,7 +176,7 @@ func (m *mount) returnIdle(idle func() bool) {
 	var files []*fileproto.Inode
 	var kept []dircache.Kept
 	for _, f := range m.sorted() {
-		files = append(files, &f.proto)
+		files = append(files, &f.proto.Inode)
 	}
 	m.proto.Return(files, func(p *fileproto.Inode) fileproto.Verdict {
 		f := fileOf(p)
@@ -219,7 +216,7 @@ func (f *file) revalidate() bool {
 
 func (f *file) installKept(k *request, kept dircache.Kept, r *wire.Revalidated) {
 	m, w := f.m, f.m.w
-	if r.Rights&inode.R == 0 || f.early > 0 {
+	if r.Rights&inode.R == 0 || f.proto.Async() {
 		return
 	}
 	f.regained = !f.known
@@ -236,149 +233,5 @@ func (f *file) installKept(k *request, kept dircache.Kept, r *wire.Revalidated) 
 	} else if f.target == nil {
 		f.target = kept.Target(&r.Attr)
 		w.countIf(f.target != nil, targetsRegained)
-	}
-}
-
-// lockName waits for the other call that changes a name, and returns the function that ends this one.
-func (f *file) lockName(name string) (unlock func()) {
-	for !f.names.TryLock(name) {
-		f.m.w.count(nameWaits)
-		f.cond.Wait(f.m.w.Run)
-	}
-	return func() {
-		if !f.m.Dead() { // else the fiber is being unwound
-			f.names.Unlock(name)
-			f.cond.Broadcast()
-		}
-	}
-}
-
-// The calls that change names. With async they do not wait for the master if they can help it.
-
-func (f *file) symlink(name string, async bool) {
-	m := f.m
-	defer f.lockName(name)()
-	req := &wire.Make{Parent: f.ino, Name: name, What: inode.Symlink, Target: m.w.naming.target()}
-	if req.Want = async; async {
-		if m.reserve(); f.claim() && f.names.Means(name, 0) && len(m.async.numbers) > 0 {
-			m.makeEarly(f, req)
-			return
-		}
-	}
-	m.changeAndWait(req, &wire.EntryReply{}, meta.Name{Dir: f.ino, Name: name})
-}
-
-func (f *file) link(name string, ino inode.Ino) {
-	defer f.lockName(name)()
-	f.m.file(ino).settle()
-	f.m.changeAndWait(&wire.Link{Ino: ino, Parent: f.ino, Name: name}, &wire.EntryReply{}, meta.Name{Dir: f.ino, Name: name})
-}
-
-// sole returns the inode of a name, if the mount knows that it has no other.
-func (f *file) sole(name string) *file {
-	ino, _ := f.names.Lookup(name)
-	if n := f.m.files[ino]; n != nil && n.known && n.proto.Can(inode.R) && n.attr.Nlink == 1 {
-		return n
-	}
-	return nil
-}
-
-func (f *file) unlink(name string, async bool) {
-	m, at := f.m, meta.Name{Dir: f.ino, Name: name}
-	defer f.lockName(name)()
-	req := &wire.Remove{Parent: f.ino, Name: name, Early: wire.Early{Want: async}}
-	async = async && f.claim() && f.sole(name) != nil
-	if req.Ino, _ = f.names.Lookup(name); !async {
-		m.changeAndWait(req, &wire.RemoveReply{}, at)
-		return
-	}
-	req.Time = m.w.wall().UnixNano()
-	m.add(&operation{
-		Op:    meta.Op{Req: req, Reply: &wire.RemoveReply{}, Slow: true, Names: []meta.Name{at}, Inodes: []inode.Ino{f.ino, req.Ino}},
-		means: []inode.Ino{0},
-	})
-}
-
-func (m *mount) move(old, name meta.Name, flags uint32, async bool) {
-	first, second := old, name
-	if old.Dir > name.Dir || old.Dir == name.Dir && old.Name > name.Name {
-		first, second = name, old
-	}
-	defer m.file(first.Dir).lockName(first.Name)()
-	defer m.file(second.Dir).lockName(second.Name)()
-	from, to := m.file(old.Dir), m.file(name.Dir)
-	req := &wire.Rename{Parent: old.Dir, Name: old.Name, NewParent: name.Dir, NewName: name.Name, Flags: flags}
-	req.Want = async
-	async = async && flags == 0 && from.claim() && to.claim() && from.changeable()
-	req.Ino, _ = to.names.Lookup(name.Name)
-	moved := from.sole(old.Name)
-	if async && moved != nil && moved.ino != req.Ino && (to.names.Means(name.Name, 0) || to.sole(name.Name) != nil) {
-		m.renameEarly(req, moved.ino, nil)
-	} else {
-		m.changeAndWait(req, &wire.RenameReply{}, name, old)
-	}
-}
-
-func (f *file) chown(uid uint32) {
-	f.settle()
-	var reply wire.AttrReply
-	f.owning++
-	_ = f.m.do(&wire.SetAttr{Ino: f.ino, Valid: wire.SetUid, Uid: uid}, &reply, func(k *request, err error) { // it may be gone
-		if f.owning--; err == nil {
-			f.known = f.known && f.early == 0 // async operations keep Learn from it
-			f.m.seen(k, reply.Rights, &reply.Attr)
-		}
-	})
-}
-
-// changeAndWait has the master change names. Any refusal is an answer for the program.
-func (m *mount) changeAndWait(req, reply wire.Message, names ...meta.Name) {
-	for _, n := range names {
-		m.file(n.Dir).settle()
-	}
-	o := &operation{Op: meta.Op{Req: req, Reply: reply, Names: names, Waits: true}}
-	m.async.open = append(m.async.open, o)
-	err := m.do(req, reply, func(k *request, err error) { m.answered(o, k, err) })
-	m.w.countIf(errors.Is(err, status.Exists), collisions)
-}
-
-// outcome is what the reply to a change says of one of its names.
-type outcome struct {
-	ino    inode.Ino
-	cookie uint64
-	dir    *inode.Attr
-	rights inode.Rights
-}
-
-// outcomes follows the order of Names, in which the new name of a rename comes first.
-func (o *operation) outcomes() []outcome {
-	switch r := o.Reply.(type) {
-	case *wire.EntryReply:
-		return []outcome{{r.Attr.Ino, r.Cookie, &r.Parent, r.DirRights}}
-	case *wire.RemoveReply:
-		return []outcome{{0, 0, &r.Parent, r.DirRights}}
-	}
-	r, left := o.Reply.(*wire.RenameReply), inode.Ino(0)
-	if o.Req.(*wire.Rename).Flags&wire.RenameExchange != 0 || r.Gone.Ino == r.Moved.Ino {
-		left = r.Gone.Ino
-	}
-	return []outcome{{r.Moved.Ino, r.NewCookie, &r.NewParent, r.NewDirRights}, {left, r.Cookie, &r.Parent, r.DirRights}}
-}
-
-// changed takes what the reply to a change says of one name in the directory.
-func (f *file) changed(k *request, name string, r outcome, async bool) {
-	w := f.m.w
-	f.proto.Grant(k.Num, r.rights, inode.W)
-	f.proto.Learn(r.dir)
-	w.countIf(f.m.host.lacks != 0, oldChanges)
-	_, known := f.names.Lookup(name)
-	w.countIf(async && !known && f.proto.Can(inode.D), doubtedReplies)
-	w.countIf(k.Num < f.m.connected, resentChanges)
-	w.countIf(!f.m.alive() && f.caps.May(inode.D), changesWithoutLease)
-	f.install(k, dircache.Changed(dircache.Entry{Name: name, Ino: r.ino, Cookie: r.cookie}, r.dir, r.rights, async))
-	if !async {
-		f.lend(name, r.ino)
-		_, step := f.names.Next(0)
-		w.countIf(step == dircache.Show, listedAfterSync)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/dircache"
 	"github.com/varvefs/varve/test/sim/seed"
@@ -41,8 +40,6 @@ func (f *file) listAll() {
 		cookie = f.readDir(cookie, 10)
 	}
 }
-
-func (f *file) at(name string) meta.Name { return meta.Name{Dir: f.ino, Name: name} }
 
 func (m *mount) returnAll() { m.returnIdle(func() bool { return true }) }
 
@@ -88,7 +85,7 @@ func TestSeriesAfterARefusedOperation(t *testing.T) {
 				a.cond.Wait(w.Run)
 			}
 			entries := a.fetchSeries("n1")
-			w.require(len(entries) == 1 && a.early == 1 && a.proto.Can(inode.D), "the series has the removed name")
+			w.require(len(entries) == 1 && len(a.m.async.open) == 1 && a.proto.Can(inode.D), "the series has the removed name")
 			w.auditNames()
 		})
 	})
@@ -107,7 +104,7 @@ func TestWComesDuringAChange(t *testing.T) {
 		a.m.Go(func() { a.symlink("n3", false) })
 		a.run(func() {
 			w.Sleep(10 * seed.Ms)
-			w.require(a.claim() && a.names.Means("n3", 0) && len(a.m.async.open) == 1, "W has come, and the name seems free")
+			w.require(a.proto.AskDirW(forever, false) && a.names.Means("n3", 0) && len(a.m.async.open) == 1, "W has come, and the name seems free")
 			a.symlink("n3", true)
 			a.settle()
 		})
@@ -120,10 +117,7 @@ func TestRepeatedReplyIsOutdated(t *testing.T) {
 	playDirectory(t, func(w *world, a, b *file) {
 		a.run(a.m.returnAll)
 		w.plan.log = 10 * seed.Ms
-		a.m.Go(func() {
-			req := &wire.Remove{Parent: a.ino, Name: "n1", Early: wire.Early{Want: true}}
-			a.m.changeAndWait(req, &wire.RemoveReply{}, a.at("n1"))
-		})
+		a.m.Go(func() { _, _ = a.m.proto.Remove(forever, &a.proto, &wire.Remove{Parent: a.ino, Name: "n1"}) })
 		w.passUntil("the removal is being logged", func() bool { return w.masters[0].run.writing })
 		w.isolate(a.m.host, w.masters[0].host)
 		w.passFor(3 * sessionLease)
@@ -145,7 +139,7 @@ func TestListingFollowsOwnChanges(t *testing.T) {
 				func() { a.m.move(a.at("n4"), a.at("n3"), 0, async) },
 				func() { a.m.move(a.at("n2"), a.at("n3"), wire.RenameExchange, async) },
 				func() { a.unlink("n2", async) },
-				func() { a.link("n5", a.find("n3")) },
+				func() { a.link("n5", a.find("n3"), async) },
 			} {
 				a.run(func() {
 					change()
@@ -288,11 +282,8 @@ func TestChangeOvertakesARemoval(t *testing.T) {
 			b.m.Go(func() { b.unlink("n3", false) })
 			w.passUntil("W is being revoked", func() bool { return a.caps.Revoking(inode.W) })
 			if !async {
-				o := &operation{Op: meta.Op{Reply: &wire.EntryReply{}, Names: []meta.Name{a.at("n3")}, Waits: true}}
-				o.Req = &wire.Make{Parent: a.ino, Name: "n3", What: inode.FIFO}
-				a.run(func() {
-					w.must("mknod", a.m.do(o.Req, o.Reply, func(k *request, err error) { a.m.answered(o, k, err) }))
-				})
+				a.m.Go(func() { a.symlink("n3", false) })
+				w.passFor(seed.Ms)
 			}
 			a.m.async.leaving = false
 			a.m.sendAsync(0)

@@ -327,7 +327,7 @@ func (m *mount) useNames(home inode.Ino, change bool) {
 	case k == 9:
 		m.move(at, other, wire.RenameExchange, async)
 	case k == 10:
-		m.file(other.Dir).link(other.Name, ino)
+		m.file(other.Dir).link(other.Name, ino, async)
 	default:
 		m.file(ino).chown(w.Rng.Uint32N(1000))
 	}

@@ -67,6 +67,7 @@ func (m mountHost) Renew(context.Context) error {
 	sent := time.Duration(m.w.Now)
 	return m.do(&wire.Ping{}, &wire.PingReply{}, func(_ *request, err error) {
 		if err == nil && m.ses.Left(time.Duration(m.w.Now)) <= 0 {
+			m.renewing()
 			m.ses.Renew(sent, time.Duration(sessionLease))
 		}
 	})
@@ -147,7 +148,7 @@ func (f fileOwner) Wake() {
 }
 
 func (f fileOwner) Presence() fileproto.Presence {
-	return fileproto.Presence{Making: f.making, Async: f.early > 0, Dir: f.dir, Closed: f.opens == 0, Open: f.opens > 0}
+	return fileproto.Presence{Making: f.proto.Making(), Async: f.proto.Async(), Setting: f.proto.Setting(), Dir: f.dir, Closed: f.life.Opens() == 0}
 }
 
 func (f fileOwner) Observe(e fileproto.Event, err error) {
@@ -202,14 +203,13 @@ func (f fileOwner) Forget() {
 	f.setAside()
 }
 
-func (f fileOwner) Resizing(uint64)  { f.cache.empty() }
-func (f fileOwner) Buried()          { f.cache.empty() } // programs get no further than ESTALE
-func (f fileOwner) ReportOpen() bool { return f.opens > 0 }
+func (f fileOwner) Resizing(uint64) { f.cache.empty() }
+func (f fileOwner) Buried()         { f.cache.empty() } // programs get no further than ESTALE
 
-// Burying is for a file that has left the directory of the mount's credential.
+// Burying is for a removed file, or one that has left the directory of the mount's credential.
 func (f fileOwner) Burying() {
 	m, d := f.m, &f.data
-	if m.guest == nil && !m.w.plan.ruinous {
+	if f.checkLoss(); m.guest == nil && !m.w.plan.ruinous && !m.w.plan.lives {
 		m.w.Failf("%s: file %d is taken for gone", m.host, f.ino)
 	}
 	if d.Undelivered() && (!d.Claimed() || d.Stranded()) {

@@ -82,7 +82,7 @@ func (f *file) invalidate() {
 }
 
 // setAside follows the loss of R, and a close.
-func (f *file) setAside() { f.cache.dormant = f.cache.dormant || f.opens == 0 && !f.known }
+func (f *file) setAside() { f.cache.dormant = f.cache.dormant || f.life.Opens() == 0 && !f.known }
 
 // Outdated stands for the next open, in which the kernel drops the pages of a closed file.
 func (f fileOwner) Outdated() {
@@ -179,7 +179,7 @@ func (f *file) writePage(g *cachedPage) error {
 
 // coherent reports whether the promise holds for the file's cache now.
 func (f *file) coherent() bool {
-	return f.cache.sized && !f.cache.dormant && f.m.alive() && !f.dead && f.cache.late == 0 && !f.data.Stranded() && f.timing == 0
+	return f.cache.sized && !f.cache.dormant && f.m.alive() && !f.life.Freed() && f.cache.late == 0 && !f.data.Stranded() && f.timing == 0
 }
 
 // checkCaches compares what each kernel has of a file with the truth.

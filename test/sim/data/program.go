@@ -17,6 +17,7 @@ import (
 type open struct {
 	*file
 	seen uint64 // failures of writes that the program was told of
+	late bool   // see lifecycle.Inode.Open
 }
 
 // program does one thing after the other to the files of all.
@@ -52,7 +53,7 @@ func (m *mount) program() {
 			opened[ino] = f
 		}
 		w.stats.Ops++
-		if w.plan.others > 0 && !w.One(w.plan.others) && !f.dead {
+		if w.plan.others > 0 && !w.One(w.plan.others) && !f.life.Freed() {
 			if err := f.workInParallel(); err != nil {
 				w.stats.Errors++
 				w.Notef("%s: file %d: %v", m.host, f.ino, err)
@@ -71,7 +72,7 @@ func (m *mount) program() {
 		what := w.Rng.IntN(100)
 		err := f.work(what)
 		w.checkCaches(ino)
-		if what >= 87 && what < 92 || f.dead {
+		if what >= 87 && what < 92 || f.life.Freed() {
 			f.close()
 			delete(opened, ino)
 		}
@@ -82,24 +83,39 @@ func (m *mount) program() {
 	}
 }
 
+// openFile opens a file that the program has found by other means than a name. One that was taken for gone may be back.
 func (m *mount) openFile(ino inode.Ino) *open {
-	f := &open{file: m.file(ino)}
-	f.dead = f.dead && f.opens > 0 // it may have come back
-	f.opens++
-	_, f.seen = f.data.Failure()
-	return f
+	f := m.file(ino)
+	for f.life.Closing() {
+		f.cond.Wait(m.w.Run)
+	}
+	f.life.Found(&inode.Attr{Nlink: 1})
+	return f.open()
+}
+
+func (f *file) open() *open {
+	o := &open{file: f, late: f.life.Unheld()}
+	f.life.Open(o.late)
+	_, o.seen = f.data.Failure()
+	return o
 }
 
 // close ends the use of an open file.
 func (f *open) close() {
+	if f.m.Dead() { // the fiber is being unwound
+		return
+	}
 	f.proto.EndHold()
-	if f.opens--; f.opens == 0 {
-		f.proto.LastClosed()
-		f.setAside()
-		f.data.Closed(f.m.now())
-		if m, req := f.m, (&wire.Release{Rights: []wire.Held{{Ino: f.ino, Rights: inode.S}}}); f.caps.Shared() && !m.Dead() {
-			m.Go(func() { _ = m.do(req, &wire.Empty{}, nil) }) // else it stays until another mount asks
-		}
+	f.proto.Close(f.late)
+	f.setAside()
+	f.unlock()
+}
+
+// releaser tells the master of closed files.
+func (m *mount) releaser() {
+	for {
+		m.w.Sleep(100 * seed.Ms)
+		_ = m.proto.Release(false) // it fails only with the session, which ends all holds
 	}
 }
 
@@ -295,7 +311,7 @@ func (f *open) fsync(datasync bool) error {
 	if err := f.complaint(); err != nil {
 		return err
 	}
-	if f.dead {
+	if f.life.Freed() {
 		return status.Stale
 	}
 	w.Notef("%s: file %d is synced", f.m.host, f.ino)

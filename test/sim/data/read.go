@@ -122,7 +122,7 @@ func (f *file) fetchCopy(loc *wire.ChunkLoc, off uint32, p []byte) bool {
 
 // refused has the token of a lease renewed, if a read has failed for that.
 func (f *file) refused(index uint32, token []byte, err error) {
-	if c := f.data.Chunk(index); c != nil && !f.dead && status.CodeOf(err) == status.BadToken {
+	if c := f.data.Chunk(index); c != nil && !f.life.Freed() && status.CodeOf(err) == status.BadToken {
 		c.Renew(token)
 		f.unlock()
 	}

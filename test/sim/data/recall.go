@@ -55,7 +55,7 @@ func (d *recallDesk) Serve(_ *link.Conn, r *link.Request) {
 	m.w.stats.Recalls++
 	files := make([]*fileproto.Inode, len(msg.Items))
 	for i := range msg.Items {
-		files[i] = &m.file(msg.Items[i].Ino).proto
+		files[i] = &m.file(msg.Items[i].Ino).proto.Inode
 	}
 	m.Go(m.proto.Recall(&msg, files, func(reply *wire.RecallReply) {
 		r.Reply(reply, nil, nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/dircache"
 	"github.com/varvefs/varve/internal/mount/fileproto"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/internal/mount/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -30,7 +31,7 @@ type mount struct {
 	closed seed.Cond // a connection to a master has ended
 	at     int       // master that is tried next
 	cfg    writeback.Config
-	proto  fileproto.Mount
+	proto  nameproto.Mount
 	files  map[inode.Ino]*file
 	writes map[string]*lane // to chunkservers, by address
 	reads  map[string]*lane
@@ -56,7 +57,8 @@ func (h *host) startMount(n int) *mount {
 		process: h.newProcess(wire.RoleMount), n: n, at: h.w.Rng.IntN(len(h.w.masters)),
 		files: map[inode.Ino]*file{}, writes: map[string]*lane{}, reads: map[string]*lane{},
 	}
-	m.proto = fileproto.Mount{Host: mountHost{m}, Life: forever, Log: slog.New(slog.DiscardHandler), Patience: math.MaxInt64}
+	m.proto.Host = mountHost{m}
+	m.proto.Mount = fileproto.Mount{Host: mountHost{m}, Life: forever, Log: slog.New(slog.DiscardHandler), Patience: math.MaxInt64}
 	m.proto.Disabled = h.drawDisabled()
 	m.health = &health{m: m, leave: map[chunk.Server]seed.Nanos{}, faults: map[chunk.Server]wire.FaultKind{}}
 	m.cfg = writeback.Config{Memory: memory{}, Routes: m.health, Patience: math.MaxInt64, MaxDirty: int64(h.w.plan.age)}
@@ -69,13 +71,14 @@ func (h *host) startMount(n int) *mount {
 	if h.w.access != nil && n > 0 {
 		m.guest = &guest{}
 	}
-	if m.inactive = dircache.NewInactive(); m.guest != nil || h.w.naming != nil {
+	if m.inactive = dircache.NewInactive(); m.guest != nil || h.w.naming != nil || h.w.plan.lives {
 		m.async = newAsync(h.w, n)
 	}
 	h.w.Notef("%s starts; left is session %d", h, m.ses.ID.Load())
 	m.Go(m.run)
 	if h.w.naming == nil {
 		m.Go(m.background)
+		m.Go(m.releaser)
 		m.Go(m.health.run)
 	}
 	return m
@@ -212,6 +215,7 @@ func (m *mount) attach(open *wire.SessionOpen, reply *wire.SessionReply, sent se
 		m.ruled(reply, o)
 	}
 	lapsed := !m.alive()
+	m.renewing()
 	m.ses.Renew(time.Duration(sent), time.Duration(reply.LeaseMillis)*time.Millisecond)
 	if m.guest != nil {
 		m.guest.ousted = false
@@ -231,7 +235,7 @@ func (m *mount) attach(open *wire.SessionOpen, reply *wire.SessionReply, sent se
 		f.confirm(kept[f.ino])
 		// Others may have seen the file without what the mount goes on with. What the answer to a change of
 		// size or time says comes later.
-		writes := m.w.naming == nil && !f.dir && !f.making && f.caps.Holds(inode.W) && !f.caps.Shared()
+		writes := m.w.naming == nil && !f.dir && !f.proto.Making() && f.caps.Holds(inode.W) && !f.caps.Shared()
 		if lapsed && writes && !f.data.Stranded() && f.known && !f.half && f.timing == 0 {
 			m.w.truth.regained(m, &f.attr)
 		}
@@ -261,6 +265,7 @@ func (m *mount) ping(c *link.Conn) {
 	c.Start(&wire.Ping{}, nil, func(r *link.Reply) {
 		answered = true
 		if r.Err == nil {
+			m.renewing()
 			if m.ses.Renew(time.Duration(sent), time.Duration(sessionLease)); m.guest != nil {
 				m.guest.locks.check(m, sent)
 			}
@@ -285,7 +290,10 @@ func (m *mount) alive() bool {
 func (m *mount) held() []wire.Held {
 	var claims reconnect.Claims
 	for _, f := range m.sorted() {
-		claims.Add(wire.Held{Ino: f.ino, Rights: f.proto.Claim(), Open: f.opens > 0})
+		if f.life.InUse() {
+			f.life.Hold()
+		}
+		claims.Add(wire.Held{Ino: f.ino, Rights: f.proto.Claim(), Open: f.life.InUse()})
 	}
 	return claims.List()
 }
@@ -299,14 +307,14 @@ func (m *mount) summarize(open *wire.SessionOpen) {
 		}
 	}
 	open.Held = slices.DeleteFunc(open.Held, func(h wire.Held) bool {
-		return !reconnect.MustName(h) && m.files[h.Ino].early == 0
+		return !reconnect.MustName(h) && !m.files[h.Ino].proto.Async()
 	})
 }
 
 // cached lists the inodes for wire.ListCached.
 func (m *mount) cached() (inos []inode.Ino) {
 	for _, f := range m.sorted() {
-		if f.caps.Held() != 0 && !f.making {
+		if f.caps.Held() != 0 && !f.proto.Making() {
 			inos = append(inos, f.ino)
 		}
 	}

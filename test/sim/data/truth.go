@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
@@ -117,7 +118,18 @@ func (t *truth) apply(e *state.Entry) {
 	if striped && t.w.coding != nil {
 		t.w.coding.logged(path, e.Op)
 	}
+	if t.w.plan.lives {
+		t.w.checkOpen()
+	}
 	switch op := e.Op.(type) {
+	case *state.Rename:
+		t.w.published(e.Session, meta.Name{Dir: op.NewParent, Name: op.NewName})
+	case *state.Replace:
+		t.w.published(e.Session, meta.Name{Dir: op.NewParent, Name: op.NewName})
+	case *state.ReplaceBy:
+		t.w.published(e.Session, meta.Name{Dir: op.NewParent, Name: op.NewName})
+	case *state.Link:
+		t.w.published(e.Session, meta.Name{Dir: op.Parent, Name: op.Name})
 	case *state.Make:
 		t.born[res.Ino] = true
 		if op.What == inode.File && op.Ino == 0 { // else its mount has answered before

@@ -185,7 +185,7 @@ func (s *site) remove(r *record) {
 	}
 	s.ledger = slices.DeleteFunc(s.ledger, func(o *record) bool { return o == r })
 	s.must("remove", s.try(patience, func(m *mount) error {
-		m.proto.Deliver([]*fileproto.Inode{&m.file(r.ino).proto}) // the model of a mount cannot commit what is removed
+		m.proto.Deliver([]*fileproto.Inode{&m.file(r.ino).proto.Inode}) // the model of a mount cannot commit what is removed
 		var reply wire.RemoveReply
 		if err := m.do(&wire.Remove{Parent: inode.Root, Name: r.name, Ino: r.ino}, &reply, nil); err != nil || !reply.Orphan {
 			return err

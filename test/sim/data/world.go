@@ -103,6 +103,9 @@ type plan struct {
 	lateSSDs bool   // blackouts may delay all SSDs; a site does that itself
 	room     uint64 // bytes of a chunkserver's disk; 0: plenty
 
+	lives      bool // programs remove and replace files: see lives.go
+	references bool // and can refer to a file without opening it
+
 	names    int  // that a mount may cache; 0: any number
 	padding  int  // further names in the first directory, so that a contended one keeps D
 	oldMount bool // the last mount speaks the protocol of 0.5.0
@@ -130,6 +133,7 @@ type Stats struct {
 	Kept                                                           KeptStats
 	SSDs                                                           SSDStats
 	Names                                                          NameStats
+	Lives                                                          LifeStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
 	Disabled                                                       optim.Set // by some process
@@ -237,7 +241,9 @@ func (w *world) newMount(h *host, n int) *mount {
 		return m
 	}
 	for range 1 + w.Rng.IntN(2) {
-		if w.coding != nil && w.plan.others == 0 && !w.One(4) {
+		if w.plan.lives {
+			m.Go(m.useFiles)
+		} else if w.coding != nil && w.plan.others == 0 && !w.One(4) {
 			m.Go(m.visitor)
 		} else {
 			m.Go(m.program)
@@ -280,6 +286,10 @@ func (w *world) makeFiles() {
 		w.access.makeTree(m)
 		return
 	}
+	if w.plan.lives {
+		m.makeDirs()
+		return
+	}
 	var list []inode.Ino
 	for i := range w.plan.files {
 		var reply wire.EntryReply
@@ -315,6 +325,9 @@ func (w *world) finish() {
 	if w.access != nil {
 		w.access.awaitRest()
 	}
+	if w.plan.lives {
+		w.awaitReleases()
+	}
 	done := 0
 	for _, m := range w.mounts {
 		m.Go(func() {
@@ -345,6 +358,10 @@ func (m *mount) readAll() {
 		m.w.access.readAll(m)
 		return
 	}
+	if m.w.plan.lives {
+		m.readLiving()
+		return
+	}
 	for _, ino := range slices.Concat(m.w.files, m.w.cold) {
 		m.file(ino).all()
 	}
@@ -357,7 +374,10 @@ func (w *world) waiting() (text string) {
 			text += fmt.Sprintf("; %s: %T %+v", m.host, k.Req, k.Req)
 		}
 		for _, f := range m.sorted() {
-			text += fmt.Sprintf("; %s: file %d: %+v, claimed %v, stranded %v", m.host, f.ino, f.caps, f.data.Claimed(), f.data.Stranded())
+			if f.caps.Held() != 0 || f.caps.Revocations() > 0 || f.data.Pending() || f.life.InUse() || f.pins > 0 {
+				text += fmt.Sprintf("\n%s: file %d: %+v, %+v, %d pins, claimed %v, stranded %v",
+					m.host, f.ino, f.caps, f.life, f.pins, f.data.Claimed(), f.data.Stranded())
+			}
 		}
 	}
 	return text

@@ -50,7 +50,7 @@ func (f *file) effect(e *writeback.Effect) {
 		e.Buf.Release()
 	case writeback.Forfeit:
 		w.Notef("%s: file %d: what was written is lost: %v", f.m.host, f.ino, e.Err)
-		if f.undelivered {
+		if f.checkLoss(); f.undelivered {
 			f.m.loses(f.writes(), e.Err)
 		}
 		if w.truth.files[f.ino].last == f.m && !f.shared && strings.Contains(e.Err.Error(), "changed by another mount") {
@@ -187,12 +187,12 @@ func (m *mount) background() {
 		m.w.Sleep(100 * seed.Ms)
 		m.recovered()
 		for _, f := range m.sorted() {
-			if f.dir || f.dead || f.making {
+			if f.dir || f.life.Freed() || f.proto.Making() {
 				continue
 			}
 			need := f.data.Look(m.now(), writeback.View{
 				W: f.caps.Holds(inode.W), Frozen: f.caps.Barred(), Closed: f.proto.Closed() && f.caps.Revocations() == 0,
-				Pressed: m.w.plan.pressed && m.w.One(3),
+				Pressed: m.w.plan.pressed && m.w.One(3), Doomed: !f.life.KeepsWrites(), Hurried: f.life.Trashed(),
 			})
 			f.unlock()
 			switch need {
@@ -205,7 +205,7 @@ func (m *mount) background() {
 				})
 			case writeback.NeedCommit:
 				f.data.Claim()
-				m.Go(func() { m.proto.CommitIdle([]*fileproto.Inode{&f.proto}) })
+				m.Go(func() { m.proto.CommitIdle([]*fileproto.Inode{&f.proto.Inode}) })
 			case writeback.NeedOwn, writeback.NeedW:
 				f.data.Claim()
 				m.Go(func() { f.tend(true) })

@@ -18,7 +18,7 @@ func (f *file) stripeStep(c *writeback.Chunk, s *writeback.Step) {
 	var err error
 	switch s.Do {
 	case writeback.Hide:
-		if err = m.do(s.Request, nil, nil); !f.dead {
+		if err = m.do(s.Request, nil, nil); !f.life.Freed() {
 			c.Hid(m.now(), s, err)
 		}
 	case writeback.AskParts:

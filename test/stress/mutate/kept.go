@@ -18,7 +18,7 @@ var keptMutations = []aimed{
 		"internal/mount/fileproto/notes.go", "f.cached.version = 0", ""},
 		scenario("TestOwnWriteIsClonedAway")},
 	{mutation{"kept-open-by-version", "an open file keeps its pages as a closed one does",
-		"internal/mount/fileproto/cached.go", " && !f.owner.Presence().Open", ""},
+		"internal/mount/fileproto/cached.go", " && f.life.Opens() == 0", ""},
 		scenario("TestOpenFileChangesAfterChmod")},
 	{mutation{"kept-truncation-as-chmod", "a truncation leaves open files their pages",
 		"master/handlers_mount_attr.go", "c.keepsBytes = nil", ""},

@@ -7,10 +7,10 @@ var (
 
 // publishMutations let a name, or the answer to a sync of a mount, overtake written bytes.
 var publishMutations = []aimed{
-	{mutation{"publish-replace-early", "a rename replaces a file before the new bytes are durable", "client/publish.go",
-		"	return n.fsync(ctx, false)\n", "	return nil\n"}, publishTests},
-	{mutation{"publish-not-deferred", "an async rename or link overtakes the file's size", "client/publish.go",
-		"a.Unsynced = len(a.writes) > 0", "a.Unsynced = false"}, publishTests},
+	{mutation{"publish-replace-early", "a rename replaces a file before the new bytes are durable", "internal/mount/nameproto/publish.go",
+		"	return n.owner.Fsync(ctx)\n", "	return nil\n"}, publishTests},
+	{mutation{"publish-not-deferred", "an async rename or link overtakes the file's size", "internal/mount/nameproto/publish.go",
+		"c.Unsynced = writes, len(writes) > 0", "c.Unsynced = writes, false"}, publishTests},
 	{mutation{"publish-root-alone", "fsync of a mount's root syncs only its names", "fuse/sync.go",
 		"f.syncAll(ctx, &f.syncing.root)", "nil"}, syncTests},
 	{mutation{"publish-close-unsynced", "fsync_on_close has no effect", "fuse/sync.go",

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,34 +10,18 @@ import (
 	"github.com/varvefs/varve/client/internal/statefile"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-// Early changes. A mount that holds W on a directory alone knows its names: it
-// makes, removes and renames there at once, notes the change in its intent log,
-// and tells the master a moment later, in the order in which the changes were
-// made. Nobody else can see the directory before W was recalled, and a recall is
-// answered when all of its changes have been logged by the master. fsync of a
-// file or directory waits for that, too. When this process is killed, the next
-// one reads the intent log and finishes (see resume.go); when the whole machine
-// dies, changes of the last moment may be lost unless they were synced, as in any
-// file system.
+// asyncOps queues the async metadata operations of package nameproto, records them in the intent log, and sends them in
+// the order of package client/meta. If this process is killed, the next one finishes them (resume.go). If the machine
+// dies, those of the last moment may be lost, unless they were synced.
 //
-// What cannot be made early waits for the master in the same queue: package client/meta has the order.
-
-// change is a change of names or attributes on its way to the master.
-type change struct {
-	meta.Op
-	install func(k *session.Call, err error) // takes the answer, on the read goroutine
-	turn    chan struct{}                    // closed when its caller may send it
-	account *account                         // has one inode more until the master knows of it; nil: none
-	writes  []unsynced                       // that must be durable before it is sent
-}
-
-// early sends the changes. Its mu is taken with a node's mu held, never the other way round.
-type early struct {
+// Its mu is taken with a node's mu held, never the other way round.
+type asyncOps struct {
 	c         *Client
 	wake      chan struct{}
 	hurry     chan struct{}    // somebody waits
@@ -47,24 +32,25 @@ type early struct {
 	mu      sync.Mutex
 	session uint64 // that begin has been told of
 	cluster string
-	queue   *meta.Queue[*change]
+	queue   *meta.Queue[*nameproto.Change]
 	file    *intentFile        // nil: every change waits for the master
 	alone   map[*node]struct{} // with W that no Commit will give back, pinned
 	numbers numbers            // for new inodes
 	ended   uint64             // changes that are over
+	over    cond               // one more is, or the client has ended
 }
 
-func newEarly(c *Client) *early {
-	e := &early{
+func newAsyncOps(c *Client) *asyncOps {
+	e := &asyncOps{
 		c: c, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), deferring: make(chan struct{}, 1),
-		queue: meta.NewQueue[*change](), alone: make(map[*node]struct{}), opened: make(chan error, 1),
+		queue: meta.NewQueue[*nameproto.Change](), alone: make(map[*node]struct{}), opened: make(chan error, 1),
 	}
 	e.disk.Changed = e.diskChanged
 	return e
 }
 
 // ready says whether another change can be made early.
-func (e *early) ready() bool {
+func (e *asyncOps) ready() bool {
 	_, changing := e.c.policy.rule()
 	if changing || e.c.cfg.disabled.Has(optim.Async) || !e.c.Defers() || e.disk.Failing() {
 		return false
@@ -75,12 +61,9 @@ func (e *early) ready() bool {
 	return e.queue.Ready() && (window == 0 || int64(e.queue.Open()) < window)
 }
 
-// mayAdd is ready for a change that takes memory of the masters.
-func (e *early) mayAdd() bool { return e.c.space.memoryLevel() == wire.MemoryFree && e.ready() }
-
 // add puts a change that has been made here behind the others. The mu of the
 // directory is held, so that the queue has the order of what was seen there.
-func (e *early) add(a *change) {
+func (e *asyncOps) add(a *nameproto.Change) {
 	e.c.ses.Number(a.Req)
 	e.mu.Lock()
 	e.queue.Add(a)
@@ -98,36 +81,31 @@ func (e *early) add(a *change) {
 	}
 }
 
-// ask sends a change that could not be made here behind the earlier ones, and waits for the answer.
-func (e *early) ask(ctx context.Context, a *change) error {
-	a.Waits = true
+// awaitTurn waits until a change whose caller waits may follow the queued ones.
+func (e *asyncOps) awaitTurn(ctx context.Context, a *nameproto.Change) error {
 	e.mu.Lock()
-	if !e.queue.Turn(&a.Op) {
-		a.turn = make(chan struct{})
-		e.queue.Add(a)
-	}
-	e.mu.Unlock()
-	if a.turn != nil {
-		Waits(ctx)
-		e.c.met.waits(ctx)
-		e.push()
-		select {
-		case <-a.turn:
-		case <-ctx.Done():
-		case <-e.c.ctx.Done():
-		}
-		e.mu.Lock()
-		e.queue.Withdraw(a)
+	if e.queue.Turn(&a.Op) {
 		e.mu.Unlock()
-		if ctx.Err() != nil {
-			return caller.Error(ctx)
-		}
+		return nil
 	}
-	return e.c.ses.Do(ctx, a.Req, a.Reply, func(k *session.Call, err error) {
-		if a.install(k, err); err != nil {
-			e.c.changeFailed(k, a.Names)
-		}
-	})
+	a.Turn = make(chan struct{})
+	e.queue.Add(a)
+	e.mu.Unlock()
+	Waits(ctx)
+	e.c.met.waits(ctx)
+	e.push()
+	select {
+	case <-a.Turn:
+	case <-ctx.Done():
+	case <-e.c.ctx.Done():
+	}
+	e.mu.Lock()
+	e.queue.Withdraw(a)
+	e.mu.Unlock()
+	if ctx.Err() != nil {
+		return caller.Error(ctx)
+	}
+	return nil
 }
 
 // Changes that nobody waits for gather until there are gatherMost of them, or for
@@ -138,7 +116,7 @@ const (
 )
 
 // push makes the line leave now: somebody waits for it.
-func (e *early) push() {
+func (e *asyncOps) push() {
 	select {
 	case e.hurry <- struct{}{}:
 	default:
@@ -146,9 +124,14 @@ func (e *early) push() {
 }
 
 // send hands the line to the session until the client is closed.
-func (e *early) send() {
+func (e *asyncOps) send() {
 	gather := time.NewTimer(gatherTime)
 	defer gather.Stop()
+	defer func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.over.Broadcast()
+	}()
 	for {
 		select {
 		case <-e.c.ctx.Done():
@@ -166,7 +149,7 @@ func (e *early) send() {
 		sent := 0
 		for a := e.next(); a != nil; a = e.next() {
 			if a.Waits {
-				close(a.turn)
+				close(a.Turn)
 				continue
 			}
 			k := &session.Call{Req: a.Req, Reply: a.Reply, Install: func(k *session.Call, err error) { e.finish(a, k, err) }}
@@ -181,7 +164,7 @@ func (e *early) send() {
 	}
 }
 
-func (e *early) next() *change {
+func (e *asyncOps) next() *nameproto.Change {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	a, ok := e.queue.Next()
@@ -195,14 +178,15 @@ func (e *early) next() *change {
 }
 
 // finish takes the answer to a change that was made early. It may bring another change.
-func (e *early) finish(a *change, k *session.Call, err error) {
+func (e *asyncOps) finish(a *nameproto.Change, k *session.Call, err error) {
 	e.mu.Lock()
 	e.queue.Answer(&a.Op)
 	e.mu.Unlock()
-	a.install(k, err)
+	a.Install(k, err)
 	e.mu.Lock()
 	e.queue.End(&a.Op)
 	e.ended++
+	e.over.Broadcast()
 	held := e.queue.Held()
 	e.mu.Unlock()
 	if held {
@@ -210,15 +194,42 @@ func (e *early) finish(a *change, k *session.Call, err error) {
 	}
 }
 
-// concerns says whether the master may know an older meaning of a name.
-func (e *early) concerns(dir *node, name string) bool {
+// syncDeferred makes the writes durable for which operations are deferred, until the client is closed. Those that gather
+// during one round share the next.
+func (e *asyncOps) syncDeferred() {
+	for {
+		select {
+		case <-e.c.ctx.Done():
+			return
+		case <-e.deferring:
+		}
+		e.mu.Lock()
+		changes := slices.DeleteFunc(slices.Clone(e.queue.Deferred()), func(a *nameproto.Change) bool { return !a.Unsynced })
+		e.mu.Unlock()
+		if len(changes) == 0 {
+			continue
+		}
+		if e.c.proto.CommitDeferred(changes) != nil {
+			return
+		}
+		e.mu.Lock()
+		for _, a := range changes {
+			e.queue.Synced(&a.Op)
+		}
+		e.mu.Unlock()
+		e.push()
+	}
+}
+
+// concerns reports whether the master may know an older meaning of a name.
+func (e *asyncOps) concerns(name meta.Name) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.queue.Concerns(meta.Name{Dir: dir.ino, Name: name})
+	return e.queue.Concerns(name)
 }
 
 // begin starts the intent log of a new session.
-func (e *early) begin(session uint64, cluster string) {
+func (e *asyncOps) begin(session uint64, cluster string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.session, e.cluster = session, cluster; e.file == nil {
@@ -228,29 +239,42 @@ func (e *early) begin(session uint64, cluster string) {
 	e.askNumbers()
 }
 
-// drainLongest is the pause between two looks whether a line is empty that has not
-// been for long, since no master is there mostly. The first ones are short.
-const drainLongest = 20 * time.Millisecond
-
-// drain waits until no early change is left.
-func (e *early) drain(ctx context.Context) error {
-	for wait := time.Millisecond; ; wait = min(wait+wait/8, drainLongest) {
-		e.mu.Lock()
-		open := e.queue.Open()
-		e.mu.Unlock()
-		if open == 0 {
-			return nil
+// await hurries the queued operations, and waits until pending is false or limit has passed; 0: there is none. It calls
+// pending with mu held, and returns its last result.
+func (e *asyncOps) await(ctx context.Context, limit time.Duration, pending func() bool) (bool, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for end := e.c.now() + int64(limit); pending(); {
+		left := time.Duration(0)
+		switch {
+		case ctx.Err() != nil:
+			return true, caller.Error(ctx)
+		case e.c.ctx.Err() != nil:
+			return true, caller.Ended(e.c.ctx)
+		case limit > 0:
+			if left = time.Duration(end - e.c.now()); left <= 0 {
+				return true, nil
+			}
 		}
+		Waits(ctx)
 		e.push()
-		if !e.c.sleep(ctx, wait) {
-			return status.Errorf(status.Timeout, "%d changes have not reached a master", open)
-		}
+		e.over.Wait(&e.mu, ctx.Done(), left)
 	}
+	return false, nil
+}
+
+// drain waits until no async operation is left.
+func (e *asyncOps) drain(ctx context.Context) error {
+	if _, err := e.await(ctx, 0, func() bool { return e.queue.Open() > 0 }); err != nil {
+		_, open := e.progress()
+		return status.Errorf(status.Timeout, "%d changes have not reached a master", open)
+	}
+	return nil
 }
 
 // lost fails what is still in line: the session has ended. What is under way is
 // failed by the session.
-func (e *early) lost() {
+func (e *asyncOps) lost() {
 	e.mu.Lock()
 	line := e.queue.Drop()
 	e.numbers.left = nil
@@ -261,14 +285,14 @@ func (e *early) lost() {
 }
 
 // wanted says whether W on directories is of use.
-func (e *early) wanted() bool {
+func (e *asyncOps) wanted() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.file != nil && !e.disk.Failing() && !e.c.cfg.disabled.Has(optim.Async)
 }
 
 // note writes a change that goes with a Commit into the intent log.
-func (e *early) note(m wire.Message) int {
+func (e *asyncOps) note(m wire.Message) int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.c.met.early.Inc()
@@ -276,7 +300,7 @@ func (e *early) note(m wire.Message) int {
 }
 
 // noted ends the intents of note. They have no request ID, so a replay could undo a later change.
-func (e *early) noted(list []int) {
+func (e *asyncOps) noted(list []int) {
 	e.mu.Lock()
 	for _, i := range list {
 		e.queue.Log.Done(i)
@@ -287,20 +311,16 @@ func (e *early) noted(list []int) {
 	}
 }
 
-// sofar returns a function that asks the queue about the changes that were made until now.
-func (e *early) sofar(ask func(upTo uint64) bool) func() bool {
+// sofar makes a condition for await of a question to the queue about the operations that were made until now.
+func (e *asyncOps) sofar(ask func(upTo uint64) bool) func() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	latest := e.queue.Latest()
-	return func() bool {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		return ask(latest)
-	}
+	return func() bool { return ask(latest) }
 }
 
 // progress counts the early changes that are over, and those that are not.
-func (e *early) progress() (ended, open uint64) {
+func (e *asyncOps) progress() (ended, open uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.ended, uint64(e.queue.Open())

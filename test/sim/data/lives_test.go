@@ -1,0 +1,126 @@
+package data
+
+import (
+	"testing"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mount/lifecycle"
+	"github.com/varvefs/varve/test/sim/seed"
+	"github.com/varvefs/varve/wire"
+)
+
+// playLives runs a script with one directory as two mounts see it.
+func playLives(t *testing.T, trash bool, script func(w *world, a, b *file)) {
+	t.Helper()
+	playCalm(t, func(w *world) {
+		w.plan.mounts, w.plan.lives, w.plan.references, w.plan.trash = 2, true, true, trash
+	}, func(w *world) { script(w, w.mounts[0].directory(w.files[0]), w.mounts[1].directory(w.files[0])) })
+}
+
+func (f *file) step(program func()) { f.m.w.step(f.m.n, program) }
+
+// create makes a file in the directory and writes to it.
+func (f *file) create(name string, async bool) *open {
+	u := &fileUser{mount: f.m}
+	u.create(f, name, async)
+	f.m.w.require(len(u.opened) == 1, "the file is made")
+	return u.opened[0]
+}
+
+// closeLightly is close(2) that sends nothing.
+func (f *open) closeLightly() { (&fileUser{mount: f.m}).close(f) }
+
+// The master forgets W with the last hold of a removed file, so the Release must not overtake the writes.
+func TestReleaseOfATrashedFile(t *testing.T) {
+	for _, closedFirst := range []bool{true, false} { // before the master has answered the removal
+		playLives(t, true, func(w *world, a, _ *file) {
+			a.step(func() {
+				a.prepare("n1")
+				_, f, err := a.make(&wire.Make{Parent: a.ino, Name: "n1", What: inode.File, Open: true})
+				w.must("create", err)
+				a.settle()
+				if a.unlink("n1", true); !closedFirst {
+					a.settle()
+				}
+				f.mustWrite(0)
+				f.closeLightly()
+				w.require(closedFirst == (f.life.State() == lifecycle.MaybeFreed), "the close precedes the answer")
+				a.settle()
+				w.require(f.life.Trashed() && f.data.Undelivered(), "the trash lacks the writes")
+				w.must("release", a.m.proto.Release(true))
+			})
+		})
+	}
+}
+
+// A closed orphan is held for the kernel, which then drops it. Another mount has it open, and must get the writes.
+func TestOrphanDroppedByTheKernel(t *testing.T) {
+	playLives(t, false, func(w *world, a, b *file) {
+		var f *open
+		reader := &fileUser{mount: b.m}
+		a.step(func() { f = a.create("n1", false) })
+		b.step(func() { reader.reopen(b.m.file(b.find("n1"))) })
+		a.step(func() {
+			f.mustWrite(0)
+			f.references++
+			a.unlink("n1", false)
+			w.plan.disk = 300 * seed.Ms
+			f.closeLightly()
+		})
+		w.passUntil("the kernel keeps the orphan", func() bool { return w.stats.Lives[keptForKernel] > 0 })
+		f.references--
+		w.passUntil("the mount releases the orphan", f.life.Closing)
+		w.require(f.life.State() == lifecycle.Orphan && f.data.Undelivered(), "the orphan has unsent writes")
+		w.passFor(10 * seed.Ms)
+		w.plan.disk = 0
+		b.step(func() {
+			w.must("read", reader.opened[0].look(0, pageSize))
+			reader.close(reader.opened[0])
+		})
+	})
+}
+
+// A mount that is returning W creates and opens a file. That overtakes another mount's removal of the name.
+func TestOpenFileOfACreateThatOvertakes(t *testing.T) {
+	playLives(t, false, func(w *world, a, b *file) {
+		a.step(func() {
+			a.create("n2", false).closeLightly()
+			a.unlink("n2", false) // the first removal waits for the changelog more often
+			w.require(a.claim(), "the mount has W")
+			a.caps.Use(inode.W) // a revocation waits
+		})
+		w.plan.log = 50 * seed.Ms
+		b.m.Go(func() { b.unlink("n1", false) })
+		w.passUntil("W is being revoked", func() bool { return a.caps.Revoking(inode.W) })
+		a.m.After(10*seed.Ms, func() { a.proto.Leave(inode.W) }) // while the creation is being logged
+		a.step(func() {
+			f := a.create("n1", false)
+			w.Sleep(200 * seed.Ms)
+			_, named := w.truth.st.Lookup(a.ino, "n1")
+			w.require(!named, "the removal has come last")
+			w.must("read", f.look(0, pageSize))
+			f.closeLightly()
+		})
+	})
+}
+
+// A rename to a free name and a link are deferred, and a rename that replaces a file waits.
+func TestNamesFollowTheirBytes(t *testing.T) {
+	playLives(t, false, func(w *world, a, _ *file) {
+		w.plan.disk = 20 * seed.Ms
+		for i, publish := range []func(f *file){
+			func(f *file) { a.m.publishing(f, a.at("n2"), func() { a.m.move(a.at("n1"), a.at("n2"), 0, true) }) },
+			func(f *file) { a.m.publishing(f, a.at("n2"), func() { a.m.move(a.at("n1"), a.at("n2"), 0, true) }) },
+			func(f *file) { a.m.publishing(f, a.at("n3"), func() { a.link("n3", f.ino, true) }) },
+		} {
+			a.step(func() {
+				f := a.create("n1", true)
+				f.closeLightly()
+				publish(f.file)
+				a.settle()
+			})
+			w.require(w.stats.Lives[namesPublished] == i+1, "the name shows writes")
+		}
+		w.require(w.stats.Lives[deferredOps] == 2, "two operations were deferred")
+	})
+}

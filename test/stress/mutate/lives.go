@@ -1,0 +1,26 @@
+package main
+
+// lifeMutations break the life of an inode in a mount. The seeds of the simulation must catch each, and so must a scenario.
+func lifeMutations() (list []aimed) {
+	const states, publish = "internal/mount/lifecycle/lifecycle.go", "internal/mount/nameproto/publish.go"
+	for _, m := range []struct {
+		mutation
+		scenario string
+	}{
+		{mutation{"life-release-before-commit", "the release of a trashed file overtakes its Commit", states,
+			" || l.state == Trashed && unsent {", " {"}, "TestReleaseOfATrashedFile"},
+		{mutation{"life-orphan-buried", "the writes to an orphan are dropped when the kernel drops it", states,
+			", l.state == Orphan && unsent:", ":"}, "TestOrphanDroppedByTheKernel"},
+		{mutation{"life-create-overtakes", "a removal frees the open file of a create that has overtaken it", "master/change.go",
+			"Overtaken(&c.claim); overtaken {", "Overtaken(&c.claim); overtaken && false {"}, "TestOpenFileOfACreateThatOvertakes"},
+		{mutation{"life-rename-not-deferred", "an async rename or link overtakes the file's writes", publish,
+			"c.Unsynced = writes, len(writes) > 0", "c.Unsynced = writes, false"}, "TestNamesFollowTheirBytes"},
+		{mutation{"life-replace-not-synced", "a rename replaces a file before the new bytes are durable", publish,
+			"	return n.owner.Fsync(ctx)\n", "	return nil\n"}, "TestNamesFollowTheirBytes"},
+	} {
+		bySeeds := m.mutation
+		bySeeds.name += "-seeds"
+		list = append(list, aimed{m.mutation, scenario(m.scenario)}, aimed{bySeeds, scenario("TestSeeds$/^lives")})
+	}
+	return list
+}
