@@ -41,7 +41,7 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 			continue
 		}
 		h.Rights = m.confirmed(s, &a, claimable(s, h.Ino, h.Rights), &c)
-		if a.Nlink == 0 && !slices.Contains(st.Holds(h.Ino), id) {
+		if m.removedFor(id, &a, h.Rights&inode.W != 0 && !h.Open) {
 			continue // its last name went while the mount was away
 		}
 		if h.Rights != 0 {
@@ -65,6 +65,12 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 		m.dropUnsized(id, kept)
 	}
 	return kept
+}
+
+// removedFor reports whether an inode has lost its last name, and a session can claim nothing on it. delivers: the session
+// has W and has closed the file. On an orphan it keeps W without a hold, since the holders can read what it has written.
+func (m *Manager) removedFor(id uint64, a *inode.Attr, delivers bool) bool {
+	return a.Nlink == 0 && (!delivers || a.Flags&inode.Trashed != 0) && !slices.Contains(m.host.State().Holds(a.Ino), id)
 }
 
 // keepClaimed takes from a session all that its claims do not stand for.

@@ -266,7 +266,7 @@ func (m *Manager) Presume(ids []uint64) {
 func (m *Manager) presumedW(s *session, ino inode.Ino, listed inode.Rights) inode.Rights {
 	a, exists := m.host.State().Attr(ino)
 	switch {
-	case listed&inode.W == 0 || !exists || a.Nlink == 0 && !slices.Contains(m.host.State().Holds(ino), s.id):
+	case listed&inode.W == 0 || !exists || m.removedFor(s.id, &a, true):
 		return 0
 	case listed&inode.S != 0:
 		listed = inode.SharedW

@@ -131,7 +131,7 @@ func (m *Manager) enter(w *wait.Group, s *session, ino inode.Ino) {
 	}
 	stray := !s.Reaches(ino)
 	good := exists && !stray && claimable(s, ino, rights) == rights &&
-		(a.Kind != inode.Dir || !m.host.MayHaveSwitched(ino)) && (a.Nlink > 0 || slices.Contains(st.Holds(ino), s.id))
+		(a.Kind != inode.Dir || !m.host.MayHaveSwitched(ino)) && !m.removedFor(s.id, &a, false)
 	if stray && m.noStrays {
 		m.Revoke(nil, s.id, ino, 0) // without a record, so that nothing waits for it
 		return

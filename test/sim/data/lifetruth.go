@@ -11,7 +11,7 @@ import (
 
 // What must be true in the worlds of lives.go, beside what truth.go says of every byte and nametruth.go of every name:
 //   - The master frees no file that a mount has open, unless that mount's lease has run out.
-//   - A mount drops no writes to a file that still exists, unless its lease has run out.
+//   - A mount loses neither W nor its writes on a dirty file that still exists, unless its lease has run out.
 //   - A rename or link is logged only when the mount's earlier writes to the file are durable.
 //   - At rest, no mount holds or pins an inode, and no orphan is left.
 
@@ -76,12 +76,12 @@ func (w *world) checkOpen() {
 	}
 }
 
-// checkLoss precedes the dropping of what a mount has written to a file.
+// checkLoss runs when a mount loses W on a file with dirty data, or drops that data.
 func (f *file) checkLoss() {
 	w := f.m.w
 	lost := f.data.Undelivered() || f.data.Stranded() || f.undelivered
 	if _, exists := w.truth.st.Attr(f.ino); w.plan.lives && lost && exists && !f.unsure && f.m.alive() {
-		w.Failf("%s drops its writes to file %d, which exists", f.m.host, f.ino)
+		w.Failf("%s loses W or its writes on file %d, which exists", f.m.host, f.ino)
 	}
 }
 

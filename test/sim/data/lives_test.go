@@ -80,6 +80,29 @@ func TestOrphanDroppedByTheKernel(t *testing.T) {
 	})
 }
 
+// A mount has released an orphan that another one has open, and reconnects before it has delivered its writes.
+func TestReconnectWithAReleasedOrphan(t *testing.T) {
+	playLives(t, false, func(w *world, a, b *file) {
+		var f *open
+		reader := &fileUser{mount: b.m}
+		a.step(func() { f = a.create("n1", false) })
+		b.step(func() { reader.reopen(b.m.file(b.find("n1"))) })
+		a.step(func() {
+			f.mustWrite(0)
+			a.unlink("n1", false)
+			f.closeLightly()
+			w.must("release", a.m.proto.Release(false))
+			w.require(!f.life.InUse() && f.data.Undelivered(), "the released orphan has unsent writes")
+			a.m.ses.Conn().Close()
+		})
+		w.passFor(2 * sessionLease)
+		b.step(func() {
+			w.must("read", reader.opened[0].look(0, pageSize))
+			reader.close(reader.opened[0])
+		})
+	})
+}
+
 // A mount that is returning W creates and opens a file. That overtakes another mount's removal of the name.
 func TestOpenFileOfACreateThatOvertakes(t *testing.T) {
 	playLives(t, false, func(w *world, a, b *file) {

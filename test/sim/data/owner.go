@@ -124,6 +124,7 @@ func (f *file) unlock() {
 func (f *file) doubt() {
 	if was := f.weak; was != f.data.Stranded() {
 		if f.weak = !was; f.weak {
+			f.checkLoss()
 			f.m.w.truth.doubted(f.m, f.ino)
 			if f.shared {
 				f.m.w.stats.Shared.Lost++

@@ -13,6 +13,8 @@ func lifeMutations() (list []aimed) {
 			", l.state == Orphan && unsent:", ":"}, "TestOrphanDroppedByTheKernel"},
 		{mutation{"life-create-overtakes", "a removal frees the open file of a create that has overtaken it", "master/change.go",
 			"Overtaken(&c.claim); overtaken {", "Overtaken(&c.claim); overtaken && false {"}, "TestOpenFileOfACreateThatOvertakes"},
+		{mutation{"life-orphan-loses-w", "a reconnection costs a mount W on an orphan that it has closed",
+			"master/internal/grants/claims.go", " && (!delivers || a.Flags&inode.Trashed != 0)", ""}, "TestReconnectWithAReleasedOrphan"},
 		{mutation{"life-rename-not-deferred", "an async rename or link overtakes the file's writes", publish,
 			"c.Unsynced = writes, len(writes) > 0", "c.Unsynced = writes, false"}, "TestNamesFollowTheirBytes"},
 		{mutation{"life-replace-not-synced", "a rename replaces a file before the new bytes are durable", publish,
