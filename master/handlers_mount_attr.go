@@ -216,7 +216,7 @@ func (l *loop) release(q *request, m *wire.Release) {
 		l.caps.Release(q.s.id, h.Ino, ^h.Rights)
 		if h.Open {
 			l.caps.Closed(q.s.id, h.Ino)
-			if l.holdsOrphan(q.s, h.Ino) {
+			if l.holdsOrphan(q.s, h.Ino) || l.conflicts.Logged(h.Ino) { // a logged removal may be about to add the hold
 				orphans = append(orphans, h.Ino)
 			}
 		}
@@ -240,7 +240,7 @@ func (l *loop) release(q *request, m *wire.Release) {
 // released follows the end of a session's hold. If that was the last one, other mounts may have cached an inode that is
 // freed now, or that has a link again in the trash.
 func (l *loop) released(s *session, ino inode.Ino) {
-	if len(l.st.Holds(ino)) > 0 {
+	if len(l.st.Holds(ino)) > 0 || l.attr(ino).Nlink > 0 && !l.st.InTrash(ino) {
 		return
 	}
 	l.caps.RevokeOthers(nil, s.id, ino, inode.R|inode.D)

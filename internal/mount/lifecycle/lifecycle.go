@@ -281,9 +281,11 @@ func (l *Inode) MovedToTrash(held, leased bool) Action {
 }
 
 // BeginRelease reports whether a wire.Release may say now that the inode is closed. If so, EndRelease must follow the
-// answer. unsent is as for LastClosed: the master forgets W with the last hold, so a trashed file is delivered first.
+// answer. unsent is as for LastClosed: the master forgets W with the last hold, so a trashed file is delivered first. So is
+// a held one with a name, since its removal to the trash may be in flight.
 func (l *Inode) BeginRelease(unsent bool) bool {
-	if l.opens > 0 || l.closing > 0 || l.state == Trashed && unsent {
+	needsW := l.state == Trashed || l.state == Linked && l.hold != notHeld
+	if l.opens > 0 || l.closing > 0 || needsW && unsent {
 		return false
 	}
 	l.hold = notHeld

@@ -94,7 +94,8 @@ func TestLives(t *testing.T) {
 			{"unlink", unlinking(false, 9), 0, Orphan, true},
 			{"close", closing(true, true), Release, MaybeFreed, true},
 			{"answer", quiet((*Inode).UnlinkRefused), 0, Linked, true},
-			{"release", releasing(true), 0, Linked, true},
+			{"release before the commit", releasing(true), Release, Linked, true},
+			{"release", releasing(false), 0, Linked, true},
 		},
 	} {
 		var l Inode

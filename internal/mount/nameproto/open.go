@@ -112,10 +112,9 @@ func (n *Inode) carryOut(todo lifecycle.Action) {
 	}
 }
 
-// trashNeedsWrites reports whether the file has unsent writes, and goes to the trash if it loses a name.
-func (n *Inode) trashNeedsWrites() bool {
-	return n.Attr().Trash > 0 && n.Attr().Nlink <= 1 && n.unsent()
-}
+// trashNeedsWrites reports whether the file has unsent writes, and goes to the trash with its last name. Any name may be
+// that one, since the removals of the others may be in flight.
+func (n *Inode) trashNeedsWrites() bool { return n.Attr().Trash > 0 && n.unsent() }
 
 // movedToTrash follows the answer that the trash has taken the inode. held: the master holds it for this mount.
 func (n *Inode) movedToTrash(held bool) {

@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/fileproto"
+	"github.com/varvefs/varve/internal/mount/lifecycle"
 )
 
 // CommitFiles is the most files of one wire.Commit.
@@ -54,8 +55,11 @@ func unpin(files []*Inode) {
 }
 
 // NeedsSync reports whether a disk or the master lacks bytes or attributes of the file.
-func (n *Inode) NeedsSync() bool {
-	return n.Data() != nil && n.Life().KeepsWrites() && (n.owner.Dirty() || n.Data().Undelivered())
+func (n *Inode) NeedsSync() bool { return n.Life().KeepsWrites() && n.undelivered() }
+
+// undelivered is NeedsSync that also counts a file that may be freed.
+func (n *Inode) undelivered() bool {
+	return n.Data() != nil && !n.Life().Freed() && (n.owner.Dirty() || n.Data().Undelivered())
 }
 
 // CommitWrites makes writes durable, with one Sync for each chunkserver and one Commit for many files. It fails only
@@ -90,13 +94,12 @@ func (m *Mount) CommitWrites(ctx context.Context, writes []Unsynced) error {
 // commitOnce is one pass of CommitWrites.
 func (m *Mount) commitOnce(ctx context.Context, files []*Inode, writes map[*Inode]Unsynced) error {
 	m.Host.SendAsync()
-	if err := awaitEach(ctx, files, func(n *Inode) bool { return !n.making }); err != nil {
+	if err := each(files, func(n *Inode) error { return n.AwaitMade(ctx) }); err != nil {
 		return err
 	}
 	all := protosOf(files, func(*Inode) bool { return true })
 	m.Host.Send(all)
-	accepted := func(n *Inode) bool { return !n.committable() || n.Data().Settled(writes[n].stamp) }
-	if err := awaitEach(ctx, files, accepted); err != nil {
+	if err := each(files, func(n *Inode) error { return n.awaitAccepted(ctx, writes[n]) }); err != nil {
 		return err
 	}
 	m.Host.Sync(all)
@@ -117,20 +120,31 @@ func protosOf(files []*Inode, want func(*Inode) bool) (list []*fileproto.Inode) 
 	return list
 }
 
-// awaitEach waits until done has held for each file, under its lock.
-func awaitEach(ctx context.Context, files []*Inode, done func(*Inode) bool) (err error) {
-	for _, n := range files {
-		n.locked(func() {
-			for err == nil && !done(n) {
-				err = n.Wait(ctx)
-			}
-		})
+// each calls do for files under their locks, until it fails.
+func each(files []*Inode, do func(*Inode) error) (err error) {
+	for i := 0; err == nil && i < len(files); i++ {
+		files[i].locked(func() { err = do(files[i]) })
 	}
 	return err
 }
 
+// awaitAccepted waits until the replicas have w. That goes for a file that was removed meanwhile, too: the removal may be
+// queued behind the operation that publishes w, and a crash can come between the two.
+func (n *Inode) awaitAccepted(ctx context.Context, w Unsynced) error {
+	for n.committable() && !n.Data().Settled(w.stamp) {
+		if n.Life().State() == lifecycle.MaybeFreed {
+			n.Life().Exists()
+			n.Data().Push()
+		}
+		if err := n.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // committable reports whether CommitWrites has anything to do for the file.
-func (n *Inode) committable() bool { return n.NeedsSync() && !n.Data().Stranded() }
+func (n *Inode) committable() bool { return n.undelivered() && !n.Data().Stranded() }
 
 // claimFor claims the file for a Commit that covers w, if those bytes are durable. The lock is not held.
 func (n *Inode) claimFor(w Unsynced) bool {

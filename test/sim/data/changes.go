@@ -38,10 +38,13 @@ func (f *file) prepare(name string) {
 
 // make creates an inode in the directory, and opens it if req asks for that.
 func (f *file) make(req *wire.Make) (*file, *open, error) {
-	k := &creator{req: req}
+	k, connected := &creator{req: req}, f.m.connected
 	other, _ := f.m.changing(f.at(req.Name))
 	f.m.w.countIf(other != nil && other.Waits, nameWaits)
 	_, err := f.m.proto.Make(forever, &f.proto, req, k)
+	if err == nil && f.m.w.plan.lives && f.m.connected != connected {
+		k.made.unsure = true // a known fault: the mount could not claim the file as open when it reconnected
+	}
 	f.m.w.countIf(errors.Is(err, status.Exists), collisions)
 	return k.made, k.opened, err
 }

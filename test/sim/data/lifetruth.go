@@ -12,7 +12,8 @@ import (
 // What must be true in the worlds of lives.go, beside what truth.go says of every byte and nametruth.go of every name:
 //   - The master frees no file that a mount has open, unless that mount's lease has run out.
 //   - A mount loses neither W nor its writes on a dirty file that still exists, unless its lease has run out.
-//   - A rename or link is logged only when the mount's earlier writes to the file are durable.
+//   - A rename or link is logged only when the mount's earlier writes to the file are durable. One that replaces nothing
+//     may go first after the mount's lease has run out.
 //   - At rest, no mount holds or pins an inode, and no orphan is left.
 
 // promise is how far a mount had written a file when a program asked for a new name of it.
@@ -50,6 +51,9 @@ func (w *world) published(session uint64, name meta.Name) {
 	p.logged = true
 	if ino, _ := w.truth.st.Lookup(name.Dir, name.Name); ino != p.f.ino {
 		return // the old name had another file by then
+	}
+	if p.f.unsure && m.async.open[k].WasDeferred() {
+		return // see nameproto.Mount.CommitWrites
 	}
 	promised := func(c *change) bool { return c.by == m && !c.lost && !c.passed && c.serial <= p.changes }
 	truth := w.truth.files[p.f.ino]
@@ -115,7 +119,7 @@ func (m *mount) readLiving() {
 			f.life.Found(&a)
 			w.must(fmt.Sprint(m.host, " reads file ", ino), f.look(0, 4*pageSize))
 		case w.stats.Kills+w.stats.Blackouts == 0: // a killed mount's session may still hold it
-			w.Failf("orphan %d is left", ino)
+			w.Failf("orphan %d is left, for the sessions %v", ino, w.truth.st.Holds(ino))
 		}
 	}
 }

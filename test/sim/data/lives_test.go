@@ -36,9 +36,7 @@ func TestReleaseOfATrashedFile(t *testing.T) {
 		playLives(t, true, func(w *world, a, _ *file) {
 			a.step(func() {
 				a.prepare("n1")
-				_, f, err := a.make(&wire.Make{Parent: a.ino, Name: "n1", What: inode.File, Open: true})
-				w.must("create", err)
-				a.settle()
+				f := a.unwritten("n1")
 				if a.unlink("n1", true); !closedFirst {
 					a.settle()
 				}
@@ -51,6 +49,70 @@ func TestReleaseOfATrashedFile(t *testing.T) {
 			})
 		})
 	}
+}
+
+// unwritten makes a file in the directory that is open, and has no lease.
+func (f *file) unwritten(name string) *open {
+	_, made, err := f.make(&wire.Make{Parent: f.ino, Name: name, What: inode.File, Open: true})
+	f.m.w.must("create", err)
+	f.settle()
+	return made
+}
+
+// A Release is due while the removal of the dirty file waits for the changelog.
+func TestReleaseDuringARemovalToTheTrash(t *testing.T) {
+	playLives(t, true, func(w *world, a, _ *file) {
+		a.step(func() {
+			a.create("n2", false).closeLightly()
+			a.unlink("n2", false) // the first removal waits for the changelog more often
+			f := a.unwritten("n1")
+			w.plan.log = 20 * seed.Ms
+			a.m.Go(func() { a.unlink("n1", false) })
+			w.Sleep(seed.Ms)
+			f.mustWrite(0)
+			f.closeLightly()
+			w.require(f.life.Linked() && f.life.InUse(), "the master is to hold the file, and has not answered")
+			w.must("release", a.m.proto.Release(false))
+		})
+	})
+}
+
+// Neither of two removals in flight knows that it takes the last name of a dirty file.
+func TestLastTwoNamesGoTogether(t *testing.T) {
+	playLives(t, true, func(w *world, a, _ *file) {
+		a.step(func() {
+			f := a.unwritten("n1")
+			a.link("n2", f.ino, false)
+			f.mustWrite(0)
+			f.closeLightly()
+			w.plan.log = 20 * seed.Ms
+			a.m.Go(func() { a.unlink("n1", false) })
+			a.unlink("n2", false)
+			w.Sleep(50 * seed.Ms)
+			w.require(f.life.Trashed(), "both names are gone")
+		})
+	})
+}
+
+// A mount has answered that a file is open, and releases it while the removal that has asked is being logged.
+func TestReleaseDuringAnotherMountsRemoval(t *testing.T) {
+	playLives(t, false, func(w *world, a, b *file) {
+		var f *open
+		a.step(func() {
+			a.create("n2", false).closeLightly()
+			a.unlink("n2", false) // the first removal waits for the changelog more often
+			f = a.unwritten("n1")
+		})
+		w.plan.log = 50 * seed.Ms
+		b.m.Go(func() { b.unlink("n1", false) })
+		w.passUntil("the mount has given the file up", func() bool { return f.caps.Held() == 0 && f.caps.Revocations() == 0 })
+		a.step(func() {
+			w.Sleep(seed.Ms)
+			f.closeLightly()
+			w.require(w.truth.attr(f.ino).Nlink == 1 && f.life.InUse(), "the removal is being logged")
+			w.must("release", a.m.proto.Release(false))
+		})
+	})
 }
 
 // A closed orphan is held for the kernel, which then drops it. Another mount has it open, and must get the writes.
@@ -134,16 +196,20 @@ func TestNamesFollowTheirBytes(t *testing.T) {
 		for i, publish := range []func(f *file){
 			func(f *file) { a.m.publishing(f, a.at("n2"), func() { a.m.move(a.at("n1"), a.at("n2"), 0, true) }) },
 			func(f *file) { a.m.publishing(f, a.at("n2"), func() { a.m.move(a.at("n1"), a.at("n2"), 0, true) }) },
+			func(f *file) { // a crash before the removal would show the name
+				a.m.publishing(f, a.at("n3"), func() { a.m.move(a.at("n1"), a.at("n3"), 0, true) })
+				a.unlink("n3", true)
+			},
 			func(f *file) { a.m.publishing(f, a.at("n3"), func() { a.link("n3", f.ino, true) }) },
 		} {
 			a.step(func() {
 				f := a.create("n1", true)
-				f.closeLightly()
 				publish(f.file)
+				f.closeLightly()
 				a.settle()
 			})
 			w.require(w.stats.Lives[namesPublished] == i+1, "the name shows writes")
 		}
-		w.require(w.stats.Lives[deferredOps] == 2, "two operations were deferred")
+		w.require(w.stats.Lives[deferredOps] == 3, "three operations were deferred")
 	})
 }

@@ -96,6 +96,7 @@ func (m *mount) openFile(ino inode.Ino) *open {
 func (f *file) open() *open {
 	o := &open{file: f, late: f.life.Unheld()}
 	f.life.Open(o.late)
+	f.m.w.Notef("%s: opens file %d", f.m.host, f.ino)
 	_, o.seen = f.data.Failure()
 	return o
 }
@@ -107,6 +108,7 @@ func (f *open) close() {
 	}
 	f.proto.EndHold()
 	f.proto.Close(f.late)
+	f.m.w.Notef("%s: closes file %d: %+v", f.m.host, f.ino, f.life)
 	f.setAside()
 	f.unlock()
 }

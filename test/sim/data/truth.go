@@ -110,7 +110,7 @@ func (t *truth) apply(e *state.Entry) {
 	}
 	res := t.st.Apply(e)
 	if t.w.Tracing() {
-		t.w.Notef("log %d: session %d: %T %+v: %v", t.index, e.Session, e.Op, e.Op, res.Code)
+		t.w.Notef("log %d: session %d: %T %+v: %v, inode %d", t.index, e.Session, e.Op, e.Op, res.Code, res.Ino)
 	}
 	if res.Code != status.OK || res.Repeat {
 		return

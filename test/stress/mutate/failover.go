@@ -26,7 +26,7 @@ func all() []aimed {
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
 		sizeMutations,
 		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
-		publishMutations, lifeMutations(), lastMutations, keptMutations, cacheMutations, nameMutations, rareMutations, walMutations, ssdMutations,
+		publishMutations, lifeMutations(), rareLifeMutations, lastMutations, keptMutations, cacheMutations, nameMutations, rareMutations, walMutations, ssdMutations,
 		lostLogMutations, absenceMutations, memoryMutations, shutdownMutations)
 }
 
