@@ -1,6 +1,5 @@
-// Package rig starts a whole cluster for a test: a master, chunkservers and
-// mounts on loopback ports and temporary directories, and takes all down when
-// the test ends, whatever has become of it. It calls the packages directly;
+// Package rig starts a whole cluster for a test: a master, chunkservers and mounts on loopback ports and temporary
+// directories. It stops all of them when the test ends, whether that passes or fails. It calls the packages directly;
 // test/rig/testbed runs the real program.
 //
 // Each daemon is a process, so that tests can kill it for good and so that a

@@ -20,7 +20,8 @@ type mountRole struct {
 	Dir, Master, Name string
 }
 
-// dropCapabilities starts the program anew if it has one of Lacks: each thread has its own.
+// dropCapabilities drops the Linux capabilities in r.Lacks. Each thread has its own set, so if it has dropped any, it
+// executes the program again.
 func (r *mountRole) dropCapabilities() (err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -12,10 +12,11 @@ import (
 	"github.com/varvefs/varve/test/rig/servers"
 )
 
-// reloadVariable names a program of Varve that serves all mounts, and is reloaded every two seconds.
+// reloadVariable is an environment variable with the path of a varve binary. If set, that binary serves all mounts, and
+// each mount is reloaded every two seconds.
 const reloadVariable = "VARVE_RELOAD"
 
-// startProgram is Start for a mount with MountOptions.Program.
+// startProgram starts the mount by running MountOptions.Program, and waits until it is mounted.
 func (m *Mount) startProgram() (err error) {
 	r, dir := &m.role, m.c.Dir()
 	access := []string{"--credential", r.Credential}
@@ -36,7 +37,7 @@ func (m *Mount) startProgram() (err error) {
 	return m.AwaitLog("msg=mounted")
 }
 
-// Reload has the mount's program take it over anew.
+// Reload replaces the mount's worker process by 'varve mount --reload'. It needs MountOptions.Program.
 func (m *Mount) Reload() error {
 	if out, err := exec.Command(m.role.Program, "mount", "--reload", m.Dir).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
@@ -44,10 +45,11 @@ func (m *Mount) Reload() error {
 	return nil
 }
 
-// Crash kills the worker of a mount with a program.
+// Crash kills the mount's worker process. It needs MountOptions.Program.
 func (m *Mount) Crash() error { return m.KillChildren() }
 
-// keepReloading leaves that to a shell: each child of the test would keep its files, and their locks, for a moment.
+// keepReloading reloads the mount every two seconds until the test ends. A shell runs the loop, because each child of
+// the test would hold the test's open files, and their locks, for a moment.
 func (m *Mount) keepReloading() {
 	t, log := m.c.t, new(strings.Builder)
 	cmd := exec.Command("bash", "-c", `while read -t 2; [ $? -gt 128 ]; do "$0" mount --reload "$1" || exit; done`, m.role.Program, m.Dir)

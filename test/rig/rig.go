@@ -35,13 +35,13 @@ type Mount struct {
 	*process.Process
 }
 
-// Main runs the tests, or a daemon when this process is one of the rig's.
+// Main runs the tests, or a daemon if the rig has started this process as one. TestMain must call it.
 func Main(m *testing.M) {
 	servers.RunRole(new(mountRole))
 	os.Exit(m.Run())
 }
 
-// Start is servers.Start for a cluster that can be mounted.
+// Start starts a cluster as servers.Start does. Its mounts are unmounted when the test ends.
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := &Cluster{Cluster: servers.Start(t, o), t: t}
@@ -55,20 +55,20 @@ func (c *Cluster) Mount(t testing.TB) string {
 	return c.MountWith(t, MountOptions{}).Dir
 }
 
-// MountOptions say what to mount how. The zero value is all of it, as ever.
+// MountOptions say what to mount, and how. The zero value mounts the whole file system with the defaults.
 type MountOptions struct {
-	Path    string        // directory of the file system
-	Options string        // as behind -o
+	Path    string        // the directory of the file system to mount
+	Options string        // as for 'varve mount -o'
 	Timeout time.Duration // of a request; 0 waits for ever
 
-	Credential string    // a file of AddCredential, in place of the cluster key
-	Program    string    // of Varve, to serve the mount with a parent and a worker
-	OwnPIDs    bool      // without a Program: in a PID namespace, from which it sees no caller
-	Lacks      []uintptr // without a Program: capabilities that its process does not have
-	Forced     bool      // Stop takes the mount away from the programs that use it
+	Credential string    // a file from AddCredential, used in place of the cluster key
+	Program    string    // a varve binary that serves the mount, with a parent and a worker
+	OwnPIDs    bool      // without a Program: run in a new PID namespace, which hides the callers
+	Lacks      []uintptr // without a Program: Linux capabilities to drop
+	Forced     bool      // Stop aborts the mount, even if programs still use it
 }
 
-// MountWith mounts.
+// MountWith mounts the file system on a new temporary directory. It skips the test where FUSE is not available.
 func (c *Cluster) MountWith(t testing.TB, o MountOptions) *Mount {
 	t.Helper()
 	process.NeedFuse(t)
@@ -90,7 +90,7 @@ func (c *Cluster) MountWith(t testing.TB, o MountOptions) *Mount {
 	return m
 }
 
-// Namespaces is for servers.Cluster.Launch.
+// Namespaces returns the clone flags with which servers.Cluster.Launch starts the mount's process.
 func (r *mountRole) Namespaces() uintptr {
 	if r.OwnPIDs {
 		return unix.CLONE_NEWPID
@@ -108,7 +108,7 @@ func (m *Mount) Start() {
 	}
 }
 
-// Stop unmounts; all is written when it returns.
+// Stop unmounts, and returns when the mount has written all its data and ended.
 func (m *Mount) Stop() {
 	m.c.t.Helper()
 	if err := m.Process.Stop(unix.SIGTERM); err != nil {
@@ -116,8 +116,7 @@ func (m *Mount) Stop() {
 	}
 }
 
-// AwaitEnd waits for the end of a mount's process that was told to end in
-// another way, such as by umount(8).
+// AwaitEnd waits until the mount's process has ended without Stop, such as after umount(8).
 func (m *Mount) AwaitEnd() {
 	m.c.t.Helper()
 	Eventually(m.c.t, "the mount's process ends", func() bool { return !m.Running() })
@@ -133,7 +132,8 @@ func (m *Mount) Freeze() (thaw func()) {
 func (c *Cluster) unmountAll() {
 	for _, m := range slices.Backward(c.mounts) {
 		c.End(m.Process)
-		_ = unix.Unmount(m.Dir, unix.MNT_FORCE|unix.MNT_DETACH) // a mount that was killed, or could not be ended, must not stay
+		// Remove the mount by force if its process was killed or has not ended.
+		_ = unix.Unmount(m.Dir, unix.MNT_FORCE|unix.MNT_DETACH)
 		_ = os.Remove(m.Dir)
 		if err := os.Remove(m.Dir + ".intents"); err != nil && !os.IsNotExist(err) {
 			c.t.Error(err)

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// framesInFlight bounds a delayed cable.
+// framesInFlight is the most Ethernet frames that a delayed link queues. Further ones are dropped.
 const framesInFlight = 1 << 14
 
-// Delay adds to the round trips between a host and all others, until its next boot. Faults that name the host no longer
+// Delay adds roundTrip to the latency between h and all other hosts, until h's next boot. Faults that name h no longer
 // apply. The frames pass through this process, because not every kernel has netem. A further call changes the delay.
 func (l *LAN) Delay(h *Host, roundTrip time.Duration) error {
 	port := h.port()
@@ -40,7 +40,7 @@ func (l *LAN) Delay(h *Host, roundTrip time.Duration) error {
 		fmt.Sprintf("ip link set %s master lan0 txqueuelen %d up", near, framesInFlight))
 }
 
-// openTap makes a device that passes TCP in frames of up to 64 KiB.
+// openTap creates a tap device with TCP segmentation offload, so that it passes frames of up to 64 KiB.
 func openTap(name string) (*os.File, error) {
 	request, err := unix.NewIfreq(name)
 	if err != nil {
@@ -61,7 +61,7 @@ func openTap(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// cable joins two tap devices.
+// cable joins two tap devices, and delays the Ethernet frames between them.
 type cable struct {
 	ends   [2]*os.File
 	delay  atomic.Int64 // in each direction, as a time.Duration
@@ -74,7 +74,7 @@ func (c *cable) carry() {
 	defer c.ends[0].Close()
 	defer c.ends[1].Close()
 	runtime.LockOSThread() // never unlocked: the thread ends with this goroutine
-	// Where these two are refused, the delay is only less exact.
+	// If the kernel refuses the timer slack or the priority, the delay is only less exact.
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
 	_ = unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), -15)
 	type frame struct {
@@ -90,7 +90,7 @@ func (c *cable) carry() {
 			wait = max(0, time.Until(queue[0].due))
 		}
 		if _, err := unix.Ppoll(ends, new(unix.NsecToTimespec(int64(wait))), nil); err != nil {
-			continue // a signal
+			continue // interrupted by a signal
 		}
 		for i, end := range ends {
 			if end.Revents == 0 {
@@ -101,12 +101,12 @@ func (c *cable) carry() {
 			}
 		}
 		for ; len(queue) > 0 && time.Until(queue[0].due) <= 0; queue = queue[1:] {
-			_, _ = unix.Write(int(queue[0].to), queue[0].bytes) // a network may lose it
+			_, _ = unix.Write(int(queue[0].to), queue[0].bytes) // a failure is like a lost frame
 		}
 	}
 }
 
-// RoundTrip measures the median time in which another host refuses a connection.
+// RoundTrip measures the median round-trip time to another host, by connecting to a closed port there.
 func (h *Host) RoundTrip(to *Host, tries int) (time.Duration, error) {
 	const closedPort = 9
 	times := make([]time.Duration, tries)

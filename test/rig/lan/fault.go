@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Fault is traffic that does not arrive, in one direction.
+// Fault describes network traffic that is dropped, in one direction.
 type Fault struct {
 	From, To *Host // nil: any host
 	Percent  int   // of the frames that are lost; 0 means all
@@ -13,7 +13,7 @@ type Fault struct {
 	UDP      bool  // only UDP over IPv4
 }
 
-// Cut is the faults that separate the hosts of a from those of b, both ways.
+// Cut returns the faults that separate the hosts of a from those of b, in both directions.
 func Cut(a, b []*Host) []Fault {
 	var f []Fault
 	for _, x := range a {
@@ -24,11 +24,11 @@ func Cut(a, b []*Host) []Fault {
 	return f
 }
 
-// Isolate is the faults that cut a host off from all others.
+// Isolate returns the faults that cut a host off from all others.
 func Isolate(h *Host) []Fault { return []Fault{{From: h}, {To: h}} }
 
-// SetFaults replaces all faults; none heals the network. It needs nft, and
-// works on the bridge, so that ARP is lost as well.
+// SetFaults replaces all faults; a call without any heals the network. It needs nft, and filters on the bridge, so that
+// ARP is lost as well.
 func (l *LAN) SetFaults(faults ...Fault) error {
 	var b strings.Builder
 	b.WriteString("table bridge faults {}\nflush table bridge faults\ndelete table bridge faults\n")
@@ -57,7 +57,7 @@ func (l *LAN) SetFaults(faults ...Fault) error {
 	return l.bridge.pipe(b.String(), "nft", "-f", "-")
 }
 
-// Faults are those that were set last.
+// Faults returns the faults of the last call of SetFaults.
 func (l *LAN) Faults() []Fault { return l.faults }
 
 // Throttle limits what a host receives to a rate as tc(8) reads it, as in "1mbit"; "" lifts the limit.

@@ -26,13 +26,13 @@ type LAN struct {
 	bridge *space
 	hosts  []*Host
 	faults []Fault
-	cables map[string]*cable // of Delay, by port
+	cables map[string]*cable // the links that Delay has made, by bridge port
 }
 
-// ErrNoNamespaces is the error of a machine that does not allow them, as most containers do not.
+// ErrNoNamespaces means that the machine does not allow new namespaces, as in most containers.
 var ErrNoNamespaces = errors.New("namespaces cannot be made here")
 
-// Needs says what is missing to build a LAN; nil: nothing.
+// Needs returns an error if root, a tool for building a LAN, or one of the given programs is missing.
 func Needs(programs ...string) error {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces need root")
@@ -90,18 +90,18 @@ func (l *LAN) Close() {
 type Host struct {
 	Name string
 	Addr netip.Addr
-	dir  string // what it keeps
+	dir  string // stores the host's files across boots
 	lan  *LAN
 
 	sharesPIDs bool
 
 	mu    sync.Mutex // guards what follows
-	s     *space     // nil while it is off
-	n     int        // of boots
-	cards int        // that were added
+	s     *space     // the host's namespaces; nil while it is off
+	n     int        // number of boots
+	cards int        // number of network cards that Card has added
 }
 
-// overlaid are the directories that a host has of its own.
+// overlaid lists the directories of which each host has its own copy, by overlayfs.
 var overlaid = []string{"/etc", "/root", "/run", "/mnt", "/var/lib"}
 
 // Host adds a machine and switches it on. Its files are kept in dir.
@@ -115,11 +115,11 @@ func (l *LAN) Host(name, addr, dir string) (*Host, error) {
 	return h, h.PowerOn()
 }
 
-// PowerOn boots the machine: no process of it runs yet.
+// PowerOn boots the host: it makes the namespaces and connects them to the bridge, but starts no daemon.
 func (h *Host) PowerOn() error {
 	var script strings.Builder
 	fmt.Fprintf(&script, "set -e; hostname %s; mount --make-rprivate /; mount -t proc proc /proc\n", h.Name)
-	// Copies of other tests' mounts would keep their processes from ending.
+	// The new mount namespace has copies of other tests' mounts. They would keep those mounts' processes from ending.
 	script.WriteString(`for m in $(awk '$3 == "fuse.varve" {print $2}' /proc/mounts); do umount -cil "$m" 2>/dev/null || :; done` + "\n")
 	for _, d := range overlaid {
 		upper := filepath.Join(h.dir, strings.ReplaceAll(d[1:], "/", "-"))
@@ -159,8 +159,8 @@ func (h *Host) SharePIDs() error {
 	return h.PowerOn()
 }
 
-// makeUpper makes, at the first boot, the directories of the overlay of lower. A whiteout hides what a Varve that runs
-// on the machine itself keeps there: its settings, key and state.
+// makeUpper creates the upper and work directories for an overlay of lower, at the first boot. A whiteout hides
+// lower/varve, where a Varve on the real machine keeps its settings, key and state.
 func makeUpper(dir, lower string) error {
 	if _, err := os.Stat(dir + "/work"); err == nil {
 		return nil
@@ -174,9 +174,8 @@ func makeUpper(dir, lower string) error {
 	return os.NewSyscallError("mknod", syscall.Mknod(dir+"/upper/varve", syscall.S_IFCHR, 0))
 }
 
-// plug connects the host's eth0 with its port of the bridge. A port that was
-// left by a former life vanishes with the other end. The hardware address is
-// made of the host's, so that it is the same after each boot.
+// plug connects the host's eth0 to its port of the bridge. The port of an earlier boot vanishes with its veth peer. The
+// MAC address is derived from the IP address, so that it is the same after each boot.
 func (h *Host) plug(s *space) error {
 	port, bits := h.port(), h.lan.net.Bits()
 	a := h.Addr.As16()
@@ -213,8 +212,8 @@ func (h *Host) Card(name string) error {
 	return s.all("ip link set " + name + " up")
 }
 
-// port is the bridge's end of the host's cable. Each boot has a new one, since
-// the kernel removes the old one only some time after the power went off.
+// port returns the name of the bridge's end of the host's veth pair. Each boot has a new name, since the kernel removes
+// the old device only some time after PowerOff.
 func (h *Host) port() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -232,7 +231,7 @@ func (h *Host) PowerOff() {
 	}
 	if s.uts != nil {
 		s.killMembers()
-		_ = s.uts.Close() // it was only held
+		_ = s.uts.Close() // it only kept the namespace alive
 	}
 	s.end()
 }
@@ -248,11 +247,11 @@ func (h *Host) Start(c *exec.Cmd) error {
 	if s == nil {
 		return fmt.Errorf("%s is off", h.Name)
 	}
-	c.Env = append(c.Environ(), "XDG_RUNTIME_DIR=/run") // else its tools would find a 'varve up' of the machine
+	c.Env = append(c.Environ(), "XDG_RUNTIME_DIR=/run") // or tools would find a 'varve up' of the real machine
 	return s.start(c)
 }
 
-// Run runs a command on the host and gives what it says.
+// Run runs a command on the host, and returns its standard output and error together.
 func (h *Host) Run(name string, args ...string) (string, error) {
 	c := exec.Command(name, args...)
 	var out strings.Builder
@@ -270,7 +269,7 @@ func (h *Host) Run(name string, args ...string) (string, error) {
 	return out.String(), err
 }
 
-// RunFor is Run for a command that is ended after a time, with its children.
+// RunFor is like Run, but ends the command and its children after the time limit.
 func (h *Host) RunFor(limit time.Duration, name string, args ...string) (string, error) {
 	return h.Run("timeout", append([]string{"-k", "5", fmt.Sprint(limit.Seconds()), name}, args...)...)
 }
@@ -287,7 +286,7 @@ func (h *Host) Do(f func() error) error {
 	return s.inside(unix.CLONE_NEWNET, f)
 }
 
-// Path is where the machine sees a file of one of the host's own directories,
+// Path returns where the real machine stores a file of the host's overlays, such as one in /etc. The file is there only
 // if the host has written it.
 func (h *Host) Path(name string) string {
 	for _, d := range overlaid {
@@ -298,7 +297,7 @@ func (h *Host) Path(name string) string {
 	return name
 }
 
-// Root is the host's file system as other processes of the machine can reach it.
+// Root returns the path by which processes outside the host reach its root directory, or "" if h is nil or off.
 func (h *Host) Root() string {
 	if h == nil {
 		return ""
@@ -314,13 +313,12 @@ func (h *Host) Root() string {
 // space is a set of namespaces held open by a process that sleeps.
 type space struct {
 	cmd  *exec.Cmd
-	init int      // process in the namespaces
-	uts  *os.File // of a host without a PID namespace; while it is open, no other namespace gets its number
+	init int      // PID of the process that holds the namespaces open
+	uts  *os.File // UTS namespace of a host that shares PIDs; kept open so that its number is not reused
 }
 
-// newSpace makes the namespaces that the flags of unshare(1) name and runs the
-// script in them. The sleeper is the parent of orphans; it ignores SIGCHLD, so
-// that the kernel buries them.
+// newSpace makes the namespaces that the flags of unshare(1) name, runs the script in them, and leaves a process
+// sleeping there. That process adopts orphans; it ignores SIGCHLD, so that the kernel reaps them.
 func newSpace(flags, script string) (*space, error) {
 	args := append(strings.Fields(flags), "/bin/sh", "-c", script+"\ntrap '' CHLD; echo ready; exec sleep infinity")
 	c := exec.Command("unshare", args...)
@@ -333,7 +331,7 @@ func newSpace(flags, script string) (*space, error) {
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	started := make(chan error)
 	ended := make(chan struct{})
-	go func() { // Pdeathsig is sent when the thread that started it ends
+	go func() { // keeps its thread, since Pdeathsig is sent when the thread that started the child ends
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := c.Start()
@@ -362,7 +360,7 @@ func newSpace(flags, script string) (*space, error) {
 	return s, nil
 }
 
-// onlyChild gives the process number of the child of pid.
+// onlyChild returns the PID of the only child of pid.
 func onlyChild(pid int) (int, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
 	if err != nil {
@@ -376,7 +374,8 @@ func (s *space) end() { s.cmd.Process.Kill() }
 // killMembers kills the processes in the space's UTS namespace, also those that they start meanwhile.
 func (s *space) killMembers() {
 	own, err := os.Readlink(fmt.Sprint("/proc/self/fd/", s.uts.Fd()))
-	killed := map[int]bool{s.init: true, os.Getpid(): true} // a thread of this process enters the space to start others
+	// This process is spared: one of its threads enters the namespaces to start commands.
+	killed := map[int]bool{s.init: true, os.Getpid(): true}
 	for before := 0; err == nil && before < len(killed); {
 		before = len(killed)
 		entries, _ := os.ReadDir("/proc")
@@ -384,13 +383,13 @@ func (s *space) killMembers() {
 			pid, notPID := strconv.Atoi(e.Name())
 			if uts, _ := os.Readlink("/proc/" + e.Name() + "/ns/uts"); notPID == nil && uts == own && !killed[pid] {
 				killed[pid] = true
-				_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
+				_ = unix.Kill(pid, unix.SIGKILL) // the process may have ended
 			}
 		}
 	}
 }
 
-// all runs commands, words separated by blanks, in the network namespace.
+// all runs each command in the network namespace. Commands are split at blanks, without a shell.
 func (s *space) all(commands ...string) error {
 	for _, text := range commands {
 		words := strings.Fields(text)

@@ -31,7 +31,7 @@ func TestHostsAndFaults(t *testing.T) {
 	reach := func(want bool) {
 		t.Helper()
 		for deadline := time.Now().Add(latency.Hang); ; {
-			// Nobody listens: a host that is there refuses, one that is not lets the time run out.
+			// Nothing listens on the port: a reachable host refuses the connection, and an unreachable one times out.
 			out, err := a.Run("timeout", "0.5", "bash", "-c", "</dev/tcp/10.77.1.2/9")
 			if strings.Contains(out, "refused") == want {
 				return
@@ -93,7 +93,7 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-// Such a host sees this process, and still takes its own along when it is switched off, orphans too.
+// After SharePIDs a host sees the test's process, and PowerOff still kills the host's processes, orphans included.
 func TestSharedPIDs(t *testing.T) {
 	Require(t)
 	l, err := New("10.77.1.0/24")
@@ -117,7 +117,7 @@ func TestSharedPIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.PowerOff()
-	// The pipe ends with the sleeper.
+	// ReadAll returns only once the orphaned sleep has been killed, since that holds the pipe open.
 	if said, err := io.ReadAll(out); err != nil || !strings.HasPrefix(string(said), os.Args[0]) {
 		t.Errorf("the host takes this process for %q: %v", said, err)
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/varvefs/varve/test/rig/lan"
 )
 
-// voterDirs are the directories of the units that vote.
+// voterDirs maps the systemd unit of each kind of voter to its state directory.
 var voterDirs = map[string]string{"varve-master": "/var/lib/varve/master", "varve-metalogger": "/var/lib/varve/metalogger"}
 
-// NeedsDisks says why Options.Disk cannot be had here; nil: it can.
+// NeedsDisks returns an error if this machine lacks the loop devices that Options.Disk needs.
 func NeedsDisks() error {
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		return fmt.Errorf("no loop devices: %w", err)
@@ -20,8 +20,8 @@ func NeedsDisks() error {
 	return nil
 }
 
-// mountDisk gives a voter its disk, if it has not got it since its host was
-// switched on. The kernel lets go of the loop device when the host goes.
+// mountDisk mounts a loop device on a voter's state directory, if Options.Disk is set and none is mounted yet. The
+// kernel frees the loop device when the host is switched off.
 func (p *Plan) mountDisk(h *lan.Host, unit string) error {
 	dir := voterDirs[unit]
 	if p.o.Disk == 0 || dir == "" {
@@ -53,7 +53,7 @@ func (p *Plan) mountDisk(h *lan.Host, unit string) error {
 // Rewrite changes a text in varve.toml on all machines; daemons read it when they start.
 func (p *Plan) Rewrite(from, to string) error {
 	for _, h := range p.Hosts {
-		if h.Name == "client" && !p.o.KeyOnClient { // it has only a credential
+		if h.Name == "client" && !p.o.KeyOnClient { // the client has a credential, but no varve.toml
 			continue
 		}
 		name := h.Path("/etc/varve/varve.toml")

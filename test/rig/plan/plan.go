@@ -1,8 +1,8 @@
-// Package plan describes the six-machine plan of docs/operating/deployment.md to test/rig/testbed:
-// two masters, a metalogger, two chunkservers and a client, each a host of
-// test/rig/lan, started from the files of packaging: the configuration, /etc/hosts, and the
-// command lines of the systemd units. The client has nothing but a credential; tools run on a seventh host, Operator.
-// test/suites/ha torments it; perf/oldway measures it. A Plan belongs to one goroutine.
+// Package plan builds the six-machine deployment of docs/operating/deployment.md with test/rig/testbed: two masters, a
+// metalogger, two chunkservers and a client, each a host of test/rig/lan. They start from the files in packaging/: the
+// configuration, /etc/hosts, and the command lines of the systemd units. The client has nothing but a credential; tools
+// run on a seventh host, Operator. test/suites/ha injects faults into the deployment; perf/oldway measures it. A Plan
+// belongs to one goroutine.
 package plan
 
 import (
@@ -28,39 +28,39 @@ import (
 // Operator is a host with the cluster key that runs no daemon, so that tools work whichever server fails.
 const Operator = "operator"
 
-// Plan is the running plan.
+// Plan is a cluster that is deployed on six hosts, as in docs/operating/deployment.md.
 type Plan struct {
-	*testbed.Cluster // its hosts have the names of the hosts file
+	*testbed.Cluster // its hosts are named as in packaging/six-machines/hosts
 
 	VIP netip.Addr
 	Key []byte // of the cluster
 
 	o     Options
-	units map[string]*Unit // "master1/varve-master"
+	units map[string]*Unit // by HOST/UNIT, such as "master1/varve-master"
 }
 
-// Options say where things are.
+// Options has the paths that a Plan needs, and its deviations from the documented deployment.
 type Options struct {
-	Packaging string            // the directory packaging
+	Packaging string            // path of the repository's directory packaging/
 	Binary    string            // path of varve
 	Dir       string            // for the machines' files
-	Disk      int64             // bytes of a disk of its own for each voter (a file system in a sparse file); 0: none
-	Replace   map[string]string // in varve.toml: what to write instead, for tests
+	Disk      int64             // size in bytes of each voter's own file system, in a sparse file; 0: none
+	Replace   map[string]string // texts to replace in varve.toml, from old to new
 
 	Single      bool // master1 is the only voter, and there is no virtual address
 	KeyOnClient bool // the client has the cluster key, as it must with a version that knows no credentials
 }
 
-// Unit is one daemon on one host: of a master, the supervisor.
+// Unit is the process of one systemd unit on one host. For a master that is the supervisor.
 type Unit = process.Process
 
-// roles are the units of each machine.
+// roles lists the systemd unit that each server runs.
 var roles = []struct{ host, unit string }{
 	{"metalogger", "varve-metalogger"}, {"master1", "varve-master"}, {"master2", "varve-master"},
 	{"chunk1", "varve-chunkd"}, {"chunk2", "varve-chunkd"},
 }
 
-// others finds what the configuration says of further voters.
+// others matches the parts of varve.toml that Options.Single removes: the other voters and the virtual address.
 var others = regexp.MustCompile(`(?m)^(voters|vip) = .*$|"mfsmaster:9421", |, "master2:942[01]"`)
 
 // New builds the machines and installs the files; nothing runs yet.
@@ -74,7 +74,7 @@ func New(o Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The machine that tests has no user varve; nobody has no rights either.
+	// The test machine has no user "varve", so the daemons run as "nobody", which is unprivileged, too.
 	const user, nobody = `user = "varve"`, 65534
 	text := strings.Replace(string(config), user, `user = "nobody"`, 1)
 	if o.Single {
@@ -118,7 +118,7 @@ func New(o Options) (*Plan, error) {
 	return p, nil
 }
 
-// Install puts a program where all hosts and users run it, in the place of the one before.
+// Install copies a program to p.Program, where all hosts and users can run it. It replaces the previous one atomically.
 func (p *Plan) Install(binary string) error {
 	if out, err := exec.Command("install", binary, p.Program+".new").CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
@@ -126,7 +126,8 @@ func (p *Plan) Install(binary string) error {
 	return os.Rename(p.Program+".new", p.Program)
 }
 
-// Start starts all daemons, waits until a master leads and both chunkservers are there, and lets the client in.
+// Start starts all daemons, waits for a leader and both chunkservers, and gives the client a credential if it has no
+// key.
 func (p *Plan) Start() error {
 	for _, r := range roles {
 		if p.o.Single && (r.host == "metalogger" || r.host == "master2") {
@@ -146,7 +147,7 @@ func (p *Plan) Start() error {
 	return p.giveCredential()
 }
 
-// giveCredential gives the client the whole file system.
+// giveCredential installs an administrator's credential for the root directory on the host "client".
 func (p *Plan) giveCredential() error {
 	const name = "/etc/varve/client.credential"
 	if _, err := p.Varve(Operator, "client", "add", "client", "--path", "/", "--admin", "--out", name); err != nil {
@@ -190,7 +191,7 @@ func execStart(name string) (string, error) {
 	return "", fmt.Errorf("%s has no ExecStart", name)
 }
 
-// Unit gives a daemon, nil if it was never started.
+// Unit returns the process of a systemd unit on a host, or nil if it was never started.
 func (p *Plan) Unit(host, unit string) *Unit { return p.units[host+"/"+unit] }
 
 // Varve runs the binary as a tool on a host.
@@ -198,19 +199,19 @@ func (p *Plan) Varve(host string, args ...string) (string, error) {
 	return p.Hosts[host].RunFor(latency.Bound(10*time.Second), p.Program, args...)
 }
 
-// Mount mounts the file system on the client's /mnt/NAME, with more arguments of
-// 'varve mount' if need be, and gives the path by which this process sees it.
+// Mount mounts the file system on the client's /mnt/NAME, passing args to 'varve mount'. It returns the path by which
+// this process reaches the mount.
 func (p *Plan) Mount(name string, args ...string) (string, error) {
 	return p.MountWith(p.Program, name, args...)
 }
 
-// MountWith is Mount with another program than the daemons have.
+// MountWith is like Mount, but runs the given binary instead of the one that the daemons run.
 func (p *Plan) MountWith(binary, name string, args ...string) (string, error) {
 	h, with := p.Hosts["client"], testbed.Cluster{Program: binary, Dir: p.Dir}
 	return h.Root() + "/mnt/" + name, with.Mount(h, "/mnt/"+name, args...)
 }
 
-// Holders are the hosts that have the virtual address now.
+// Holders returns the hosts that have the virtual address now.
 func (p *Plan) Holders() (names []string) {
 	for _, name := range []string{"master1", "master2", "metalogger", "chunk1", "chunk2", "client"} {
 		out, err := p.Hosts[name].Run("ip", "-o", "addr", "show", "to", p.VIP.String())

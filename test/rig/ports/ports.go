@@ -1,5 +1,5 @@
-// Package ports finds addresses for tests whose servers are started, killed and started again on
-// the same one, so that the kernel cannot choose it when they listen. Tests of any room call it.
+// Package ports finds addresses for test servers that restart on the same port, and so cannot let the kernel choose
+// one. The tests of any package may call it.
 package ports
 
 import (
@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-// Below where the kernel looks for the ports of outgoing connections (ip_local_port_range): one of
-// those would take the port between two starts of its server.
+// The ports lie below the kernel's range for outgoing connections (ip_local_port_range). An outgoing connection could
+// otherwise take a port between two starts of its server.
 const first, end = 12000, 32000
 
-// Free is a loopback address, HOST:PORT, on which nobody listens now. Until the test ends, no other test gets it, in
-// whatever process: a socket with an abstract name claims it.
+// Free returns an unused loopback address, HOST:PORT. An abstract Unix socket reserves it until the test ends, so that
+// no other test gets it, even in another process.
 func Free(t testing.TB) string {
 	t.Helper()
 	syscall.ForkLock.RLock() // a child that is being started would keep the probe open

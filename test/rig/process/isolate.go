@@ -22,12 +22,13 @@ import (
 // isolatedVariable marks a process that Isolate has started.
 const isolatedVariable = "VARVE_TEST_ISOLATED"
 
-// verdict matches the last line of a test binary.
+// verdict matches the final PASS or FAIL line in the output of a test binary.
 var verdict = regexp.MustCompile("(?m)^\x16?(PASS|FAIL)\n")
 
-// Isolate stands in for m.Run. It runs each test in a process of its own, -parallel of them at a time, or one at a
-// time where latency is enforced. The slow ones begin first; since they mostly wait, half as many again run at a time.
-// Each has its own temporary directory and, for root, its own mount and PID namespaces, so that nothing of it is left.
+// Isolate replaces m.Run. It runs each test in a process of its own, -parallel of them at a time, or one at a time
+// where latency is enforced. The tests named in slow begin first; since they mostly wait, 50% more of them run at a
+// time. Each test has its own temporary directory and, for root, its own mount and PID namespaces, so that it leaves
+// nothing behind.
 //
 // t.Parallel cannot do that. Every process that one test starts would inherit the files that another has open on a
 // mount, and hang in closing them if that mount is stopped. Every new mount namespace would keep all mounts alive.
@@ -38,7 +39,7 @@ func Isolate(m *testing.M, slow ...string) int {
 	}
 	begun, names := time.Now(), chosen(option("run"))
 	if len(names) == 0 {
-		return m.Run() // it says so, or what is wrong with the pattern
+		return m.Run() // reports that no test matches, or that the pattern is invalid
 	}
 	timeout, _ := time.ParseDuration(option("timeout"))
 	rank := func(name string) uint { return uint(slices.Index(slow, name)) }
@@ -65,7 +66,7 @@ func Isolate(m *testing.M, slow ...string) int {
 			turn = extra
 		}
 		all.Go(func() {
-			// The pattern stays, for the subtests that it chooses.
+			// Select this test by skipping the others, because the pattern of -run may also select subtests.
 			others := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == name })
 			skip := strings.TrimSuffix("^("+strings.Join(others, "|")+")$|"+option("skip"), "|")
 			left := min(timeout, max(time.Millisecond, timeout-time.Since(begun)))
@@ -83,7 +84,7 @@ func Isolate(m *testing.M, slow ...string) int {
 	return code
 }
 
-// chosen lists the tests that a pattern of -run matches: each of its alternatives, up to the first slash.
+// chosen lists the top-level tests that a pattern of -run matches. It cuts each alternative at its first slash.
 func chosen(pattern string) []string {
 	var top strings.Builder
 	depth, below := 0, false
@@ -106,8 +107,8 @@ func chosen(pattern string) []string {
 
 func option(name string) string { return flag.Lookup("test." + name).Value.String() }
 
-// firstProcess is process 1 of the namespaces: it reaps orphans, and all processes end with it. It drops the copies of
-// other tests' mounts, which would keep their processes from ending.
+// firstProcess is the script that runs as PID 1 in a test's namespaces: it reaps orphans, and all processes end with
+// it. It unmounts the namespace's copies of other tests' mounts, which would keep those mounts' processes from ending.
 const firstProcess = `mount -t proc proc /proc || exit
 while read -r _ dir type _; do case $type:$dir in fuse*:"${TMPDIR%/*}"/*) echo "$dir"; esac; done </proc/mounts |
 	xargs -r umount -cil 2>/dev/null
@@ -123,7 +124,7 @@ func inNamespaces(args ...string) *exec.Cmd {
 
 var haveNamespaces = sync.OnceValue(func() bool { return inNamespaces("true").Run() == nil })
 
-// runIsolated returns the output of a test, unless it is shown live.
+// runIsolated runs a test in a new process, and returns its output. If live is set, it prints the output instead.
 func runIsolated(name string, live bool, flags ...string) (string, error) {
 	dir, err := os.MkdirTemp("", "varve")
 	if err = errors.Join(err, os.Chmod(dir, 0o777|os.ModeSticky)); err != nil {

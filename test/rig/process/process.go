@@ -1,5 +1,5 @@
-// Package process starts, watches and ends the processes of tests. Both rigs, test/rig and test/rig/testbed, are built on
-// it. Any goroutine may use a Process; there are no locks.
+// Package process starts, watches and ends the processes of tests. Both rigs, test/rig and test/rig/testbed, are built
+// on it. Any goroutine may use a Process; there are no locks.
 package process
 
 import (
@@ -19,20 +19,20 @@ import (
 	"github.com/varvefs/varve/test/rig/lan"
 )
 
-// Patience bounds the start and the end of a process. It only catches hangs.
+// Patience is how long a process may take to start or to end. It is long, since it is only meant to catch hangs.
 const Patience = 2 * time.Minute
 
 // Process is a child whose output goes to a log file.
 type Process struct {
 	cmd   *exec.Cmd
 	log   string
-	from  int64 // where its part of the log begins
+	from  int64 // offset in the log file at which this process's output begins
 	ended chan struct{}
-	err   error // of its end
+	err   error // result of cmd.Wait, valid once ended is closed
 }
 
-// Start starts a command on a host, or on this machine if that is nil, and appends its output to a file. The process
-// ends with this one at the latest.
+// Start starts a command on a host, or on this machine if on is nil, and appends its output to the file log. The child
+// does not outlive the calling process.
 func Start(on *lan.Host, log string, cmd *exec.Cmd) (*Process, error) {
 	out, err := OpenLog(log)
 	if err != nil {
@@ -71,24 +71,25 @@ func OpenLog(name string) (*os.File, error) {
 	return os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 }
 
-// Pid is its number as this process sees it.
+// Pid returns the PID in the caller's PID namespace.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Signal sends it a signal. After SIGSTOP it waits until the process has stopped, which on a busy machine takes a while.
+// Signal sends a signal to the process. After SIGSTOP it waits until the process has stopped, which on a busy machine
+// takes a while.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if err := p.cmd.Process.Signal(sig); err != nil || sig != syscall.SIGSTOP {
 		return err
 	}
 	return Await(Patience, "the process stops", func() bool {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Pid()))
-		return !p.Running() || slices.ContainsFunc(threads, func(name string) bool { // the first one stops all
+		return !p.Running() || slices.ContainsFunc(threads, func(name string) bool { // one stopped thread stops all
 			line, _ := os.ReadFile(name)
 			return strings.Contains(string(line), ") T ")
 		})
 	})
 }
 
-// Running reports whether it has not ended yet.
+// Running reports whether the process has not ended yet.
 func (p *Process) Running() bool {
 	select {
 	case <-p.ended:
@@ -98,7 +99,7 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Wait waits for its end, be that good or bad.
+// Wait waits for the process to end. It fails only if the limit passes, whatever the exit status.
 func (p *Process) Wait(limit time.Duration) error {
 	select {
 	case <-p.ended:
@@ -108,7 +109,7 @@ func (p *Process) Wait(limit time.Duration) error {
 	}
 }
 
-// Result waits for its end. The error of a bad one includes the end of the log.
+// Result waits for the process to end. If it has failed, the error includes the end of its log.
 func (p *Process) Result() error {
 	if <-p.ended; p.err != nil {
 		return fmt.Errorf("%s: %w\n%s", p.cmd, p.err, tail(p.Log()))
@@ -118,7 +119,7 @@ func (p *Process) Result() error {
 
 // Stop sends a signal and returns the Result. A process that hangs is made to log its goroutines, and is killed.
 func (p *Process) Stop(sig syscall.Signal) error {
-	_ = p.Signal(sig) // it may have ended
+	_ = p.Signal(sig) // the process may have ended
 	if err := p.Wait(Patience); err != nil {
 		_ = p.Signal(syscall.SIGQUIT)
 		_ = p.Wait(5 * time.Second)
@@ -128,8 +129,8 @@ func (p *Process) Stop(sig syscall.Signal) error {
 	return p.Result()
 }
 
-// Kill ends it and its children as a power cut would. It is stopped first, so that it neither starts a child again
-// nor, by its death, tells one to end cleanly.
+// Kill kills the process and its children at once, as a power cut would. It stops the process first, so that the
+// process cannot restart a child, and its death cannot make a child shut down cleanly.
 func (p *Process) Kill() {
 	if p.cmd.Process.Signal(syscall.SIGSTOP) != nil {
 		return
@@ -139,11 +140,11 @@ func (p *Process) Kill() {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	_ = p.Signal(syscall.SIGKILL)
-	_ = p.Wait(Patience) // the kernel may keep a mount's process until the mount is taken away
+	_ = p.Wait(Patience) // the kernel may keep a mount's process until it is unmounted
 	_ = AwaitEnd(children...)
 }
 
-// Children lists the processes that it has started.
+// Children returns the PIDs of the process's children.
 func (p *Process) Children() (pids []int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.Pid()))
 	for _, name := range lists {
@@ -156,28 +157,28 @@ func (p *Process) Children() (pids []int) {
 	return pids
 }
 
-// KillChildren kills those of a supervisor, and waits until they are gone.
+// KillChildren kills the children of the process, such as a supervisor's, and waits until they are gone.
 func (p *Process) KillChildren() error {
 	children := p.Children()
 	if len(children) == 0 {
 		return fmt.Errorf("%s has no child", p.cmd)
 	}
 	for _, pid := range children {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+		_ = syscall.Kill(pid, syscall.SIGKILL) // the child may have ended
 	}
 	return AwaitEnd(children...)
 }
 
-// Child is the process below a supervisor, 0 if there is none now.
+// Child returns the PID of the process's first child, or 0 if it has none.
 func (p *Process) Child() int { return append(p.Children(), 0)[0] }
 
-// Log is what it has printed so far.
+// Log returns what the process has printed so far.
 func (p *Process) Log() string {
 	text, _ := os.ReadFile(p.log)
 	return string(text[min(int(p.from), len(text)):])
 }
 
-// Await waits for something that the process does, and fails at once if it ends before.
+// Await polls until cond holds, and fails at once if the process ends first.
 func (p *Process) Await(what string, cond func() bool) error {
 	met := false
 	err := Await(Patience, what, func() bool {
@@ -191,12 +192,13 @@ func (p *Process) Await(what string, cond func() bool) error {
 	return err
 }
 
-// AwaitLog waits until it has printed a text.
+// AwaitLog waits until the process has printed text.
 func (p *Process) AwaitLog(text string) error {
 	return p.Await(fmt.Sprintf("%s has %q", p.log, text), func() bool { return strings.Contains(p.Log(), text) })
 }
 
-// Await polls until cond holds. Many conditions start a program, so the pauses grow, also with the time that cond takes.
+// Await polls until cond holds. Many conditions start a program, so the pauses grow, also with the time that cond
+// takes.
 func Await(limit time.Duration, what string, cond func() bool) error {
 	const longest = 400 * time.Millisecond
 	begun := time.Now()
@@ -224,7 +226,7 @@ func Ended(pids ...int) bool {
 func AwaitEnd(pids ...int) error {
 	err := Await(Patience, "killed processes end", func() bool { return Ended(pids...) })
 	for _, pid := range pids {
-		_ = Await(10*time.Second, "", func() bool { // a thread of a mount may stay until that is taken away
+		_ = Await(10*time.Second, "", func() bool { // a mount's thread may stay until the unmount
 			threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 			return len(threads) <= 1
 		})
@@ -232,7 +234,7 @@ func AwaitEnd(pids ...int) error {
 	return err
 }
 
-// Logs is the end of each log file of a directory.
+// Logs returns the end of each log file in a directory.
 func Logs(dir string) string {
 	var all strings.Builder
 	names, _ := filepath.Glob(filepath.Join(dir, "*.log"))

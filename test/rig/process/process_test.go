@@ -12,7 +12,7 @@ func TestMain(m *testing.M) { os.Exit(Isolate(m)) }
 
 const endVariable = "VARVE_TEST_END"
 
-// TestVictim ends as TestIsolateReportsFailures tells it to.
+// TestVictim passes, fails or panics, as TestIsolateReportsFailures selects through the environment.
 func TestVictim(t *testing.T) {
 	switch how := os.Getenv(endVariable); how {
 	case "an error":
@@ -36,7 +36,7 @@ func TestIsolateReportsFailures(t *testing.T) {
 
 func TestKill(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "log")
-	for range 2 { // the second one does not take the first one's words for its own
+	for range 2 { // the second process must not see the first one's output in the shared log
 		p, err := Start(nil, log, exec.Command("sh", "-c", "sleep 1000 & echo ready; wait"))
 		if err == nil {
 			err = p.AwaitLog("ready")

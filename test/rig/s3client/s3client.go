@@ -1,5 +1,5 @@
-// Package s3client is as much of an S3 client as test/suites/gateways and perf/s3 need. Unlike an SDK it repeats no request, and
-// costs next to no processor time. Any goroutine may use a Client.
+// Package s3client is a minimal S3 client for test/suites/gateways and perf/s3. Unlike an SDK it retries no request,
+// and costs next to no processor time. Any goroutine may use a Client.
 package s3client
 
 import (
@@ -17,13 +17,14 @@ import (
 	"time"
 )
 
-// Client is a user of one gateway. Paths have the form /BUCKET/KEY?QUERY; they need no escapes, and the query is sorted.
+// Client sends requests to one S3 gateway as one user. Paths have the form /BUCKET/KEY?QUERY; they must need no
+// escaping, and the query must be sorted.
 type Client struct {
 	URL, User, Secret string
 	HTTP              *http.Client
 }
 
-// Error is a gateway's refusal.
+// Error is an error response of an S3 gateway.
 type Error struct{ Code, Message string }
 
 func (e Error) Error() string { return e.Code + ": " + e.Message }
@@ -38,7 +39,7 @@ func (c Client) Do(method, path string, header http.Header, body []byte, to io.W
 	return c.Send(req, to)
 }
 
-// Send is Do for any request.
+// Send signs and sends req, and copies the body of the answer to a writer.
 func (c Client) Send(req *http.Request, to io.Writer) (http.Header, error) {
 	c.Sign(req)
 	answer, err := c.HTTP.Do(req)
@@ -48,14 +49,14 @@ func (c Client) Send(req *http.Request, to io.Writer) (http.Header, error) {
 	defer answer.Body.Close()
 	if answer.StatusCode >= http.StatusMultipleChoices {
 		refusal := Error{Code: answer.Status}
-		_ = xml.NewDecoder(answer.Body).Decode(&refusal) // that of a HEAD has no body
+		_ = xml.NewDecoder(answer.Body).Decode(&refusal) // the answer to HEAD has no body
 		return nil, fmt.Errorf("%s %s: %w", req.Method, req.URL.Path, refusal)
 	}
 	_, err = io.Copy(to, answer.Body)
 	return answer.Header, err
 }
 
-// Sign adds a signature of version 4. It leaves the body out, as clients do under TLS.
+// Sign adds an AWS Signature Version 4 to req. By default the body is not signed, as is usual under TLS.
 func (c Client) Sign(req *http.Request) {
 	const algorithm = "AWS4-HMAC-SHA256"
 	body := cmp.Or(req.Header.Get("X-Amz-Content-Sha256"), "UNSIGNED-PAYLOAD")
@@ -97,7 +98,7 @@ type Upload struct {
 	etags    []string
 }
 
-// Begin begins an upload of so many parts.
+// Begin starts a multipart upload with the given number of parts.
 func (c Client) Begin(path string, parts int) (*Upload, error) {
 	var body bytes.Buffer
 	if _, err := c.Do(http.MethodPost, path+"?uploads=", nil, nil, &body); err != nil {
@@ -110,14 +111,14 @@ func (c Client) Begin(path string, parts int) (*Upload, error) {
 	return &Upload{path, answer.ID, make([]string, parts)}, err
 }
 
-// PutPart stores the part with an index from 0.
+// PutPart uploads part i, counted from 0.
 func (c Client) PutPart(u *Upload, i int, body []byte) error {
 	header, err := c.Do(http.MethodPut, fmt.Sprintf("%s?partNumber=%d&uploadId=%s", u.path, i+1, u.id), nil, body, io.Discard)
 	u.etags[i] = header.Get("ETag")
 	return err
 }
 
-// Complete makes an object of the parts.
+// Complete finishes a multipart upload, which joins its parts into one object.
 func (c Client) Complete(u *Upload) error {
 	list := []byte("<CompleteMultipartUpload>")
 	for i, etag := range u.etags {

@@ -14,7 +14,7 @@ import (
 
 const variable = "VARVE_SEED"
 
-// Of yields the seeds 1 to n, until the test fails.
+// Of yields n seeds, by default 1 to n. If the test fails, it stops and logs how to replay the seed.
 func Of(t testing.TB, n int) iter.Seq[uint64] {
 	list, err := choose(os.Getenv(variable), n)
 	if err != nil {
@@ -38,7 +38,7 @@ func Of(t testing.TB, n int) iter.Seq[uint64] {
 	}
 }
 
-// Run runs a test with one seed. It is no subtest, so that it can be parallel to other tests.
+// Run calls test with one seed. It starts no subtest, so that the test can run in parallel with others.
 func Run(t *testing.T, test func(t *testing.T, seed uint64)) {
 	seed := slices.Collect(Of(t, 1))[0]
 	t.Logf("%s=%d", variable, seed)
@@ -63,8 +63,8 @@ func choose(setting string, n int) (list []uint64, err error) {
 	return list, nil
 }
 
-// Count is how often a test repeats something: fixed times, or soak times once VARVE_SEED is set, so that a replay
-// goes as far as the run that has failed.
+// Count returns how often a test should repeat something: fixed by default, and soak if VARVE_SEED is set. So the
+// replay of a seed goes as far as the soak in which it failed.
 func Count(fixed, soak int) int {
 	if os.Getenv(variable) == "" {
 		return fixed

@@ -22,19 +22,19 @@ import (
 const LogVariable = "VARVE_TEST_LOG"
 
 const (
-	roleVariable = "VARVE_RIG_ROLE" // makes the test binary the daemon of this type
+	roleVariable = "VARVE_RIG_ROLE" // its value is the Go type of the Role that the test binary is to run
 	readyLine    = "the rig's daemon is ready\n"
 	beat         = 100 * time.Millisecond
 )
 
-// Role is what a child process is told, as JSON.
+// Role is a daemon's configuration and code. Launch passes it to the child process as JSON.
 type Role interface {
-	// Run is the daemon's life. It calls ready when it serves, and ends with ctx.
+	// Run runs the daemon until ctx is done. It calls ready once the daemon serves.
 	Run(ctx context.Context, log *slog.Logger, ready func()) error
 }
 
-// RunRole must begin TestMain. In a process of Launch it runs the daemon and exits. others are empty values of the
-// caller's own roles.
+// RunRole must be called first in TestMain. In a process that Launch has started, it runs the daemon and exits;
+// elsewhere it returns. others are zero values of the roles that the caller defines.
 func RunRole(others ...Role) {
 	for _, r := range append(others, new(masterRole), new(serverRole)) {
 		if os.Getenv(roleVariable) != fmt.Sprintf("%T", r) {

@@ -25,13 +25,13 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Key is the key of all clusters.
+// Key is the cluster key of every cluster that this package starts.
 const Key = "0123456789abcdef0123456789abcdef"
 
 // Options say what cluster to start. The zero value is three chunkservers with one disk each and goal 2.
 type Options struct {
 	Servers int    // chunkservers; default 3
-	Disks   int    // of each; default 1
+	Disks   int    // per chunkserver; default 1
 	Goal    uint8  // of the root directory; default 2, or 1 with one server
 	Limit   uint64 // bytes of each disk; default 2 GiB
 	Backend string // as in chunkd.Config
@@ -45,7 +45,7 @@ type Options struct {
 	StripeDelay  time.Duration // as in master.Config
 	Trash        time.Duration // how long removed files are kept; default: not at all
 
-	// Local daemons run in the test's own process, where they cannot be killed.
+	// These run the master or the chunkservers in the test's own process, where they cannot be killed.
 	LocalMaster, LocalServers bool
 
 	Tune func(*chunkd.Config) `json:"-"` // changes the configuration of local chunkservers
@@ -68,12 +68,12 @@ type Cluster struct {
 // Server is a chunkserver.
 type Server struct {
 	Addr   string
-	Master string // where it looks for the master
+	Master string // the address at which it connects to the master
 	Dirs   []string
 	SSDDir string // with Options.SSD
 
-	Local            *chunkd.Server // while a local one runs
-	*process.Process                // of any other
+	Local            *chunkd.Server // set while it runs in the test's process
+	*process.Process                // set if it runs in a process of its own
 
 	c    *Cluster
 	name string
@@ -141,7 +141,8 @@ func (c *Cluster) Key() []byte { return []byte(Key) }
 // Dir is the directory with the daemons' state and logs.
 func (c *Cluster) Dir() string { return c.dir }
 
-// startLocal tries again while a child that another test is starting still has the port or the lock of the last life.
+// startLocal starts a daemon in the test's process. It retries while the port or lock is in use: a child that another
+// test is just starting may have inherited it from the daemon's previous run.
 func startLocal[D *master.Master | *chunkd.Server](c *Cluster, name string, start func(*slog.Logger) (D, error)) (d D) {
 	c.t.Helper()
 	var err error
@@ -153,7 +154,7 @@ func startLocal[D *master.Master | *chunkd.Server](c *Cluster, name string, star
 	return d
 }
 
-// End ends a daemon of Launch cleanly, if it runs.
+// End stops a process from Launch with SIGTERM, if it still runs.
 func (c *Cluster) End(p *process.Process) {
 	c.t.Helper()
 	if p != nil && p.Running() {
@@ -172,7 +173,7 @@ func (c *Cluster) StartMaster() {
 	}
 }
 
-// StopMaster ends it cleanly.
+// StopMaster shuts the master down cleanly.
 func (c *Cluster) StopMaster() {
 	c.t.Helper()
 	if c.End(c.master); c.local != nil {
@@ -181,7 +182,7 @@ func (c *Cluster) StopMaster() {
 	}
 }
 
-// KillMaster ends it as a power cut would.
+// KillMaster kills the master's process without a clean shutdown.
 func (c *Cluster) KillMaster() { c.master.Kill() }
 
 // Start starts the chunkserver, also again after it was stopped or killed.
@@ -195,7 +196,7 @@ func (s *Server) Start() {
 	}
 }
 
-// Stop ends it cleanly.
+// Stop shuts the chunkserver down cleanly.
 func (s *Server) Stop() {
 	s.c.t.Helper()
 	if s.c.End(s.Process); s.Local != nil {
@@ -237,7 +238,7 @@ func (c *Cluster) askStatus() (*wire.Status, error) {
 	return a.Status(ctx)
 }
 
-// Status is the cluster at a glance.
+// Status asks the master for the cluster's status, and fails the test on an error.
 func (c *Cluster) Status() *wire.Status {
 	c.t.Helper()
 	s, err := c.askStatus()

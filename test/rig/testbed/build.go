@@ -23,7 +23,7 @@ var Source = func() string {
 	return "../../.."
 }()
 
-// Releases are the commits of the released versions.
+// Releases maps each released version to its commit.
 var Releases = map[string]string{
 	"0.1.0": "79757e4", "0.2.0": "ff58a91", "0.3.0": "55a8a8e7", "0.4.0": "3b9d5c80", "0.5.0": "867e974a",
 	"0.6.0": "2c9add49",
@@ -35,10 +35,11 @@ func ReleasesSince(first string) []string {
 	return all[seeds.Count(len(all)-1, slices.Index(all, first)):]
 }
 
-// programVariable names the program under test.
+// programVariable is the environment variable with the path of the varve binary under test.
 const programVariable = "VARVE_PROGRAM"
 
-// Main is process.Isolate for a package that calls Program. It runs 'make build' unless VARVE_PROGRAM is set.
+// Main replaces m.Run in a package that calls Program. It runs 'make build' unless VARVE_PROGRAM is set, and then runs
+// the tests by process.Isolate.
 func Main(m *testing.M, slow ...string) int {
 	if Program() != "" && filepath.Dir(Program()) == os.Getenv(copyVariable) {
 		return process.Isolate(m, slow...)
@@ -55,7 +56,7 @@ func Main(m *testing.M, slow ...string) int {
 	return process.Isolate(m, slow...)
 }
 
-// copyVariable is the directory into which Main has copied the program.
+// copyVariable is the environment variable with the directory into which Main has copied the program.
 const copyVariable = "VARVE_TEST_PROGRAM_DIR"
 
 // install copies the program to where every user can run it, and no later build changes it.
@@ -63,7 +64,8 @@ func install(dir string) error {
 	to := filepath.Join(dir, "varve")
 	in, args := Source, []string{"sh", "-c", `make -s build BIN=bin/varve && install bin/varve "$0"`, to}
 	if Program() != "" {
-		in, args = ".", []string{"sh", "-c", `cp "$0" "$1" && chmod 755 "$1"`, Program(), to} // test/suites/vm has no install
+		// The virtual machine of test/suites/vm has no install(1).
+		in, args = ".", []string{"sh", "-c", `cp "$0" "$1" && chmod 755 "$1"`, Program(), to}
 	}
 	err := runLocked(in, args...)
 	return errors.Join(err, os.Chmod(dir, 0o755), os.Setenv(programVariable, to), os.Setenv(copyVariable, dir))
@@ -72,8 +74,8 @@ func install(dir string) error {
 // Program is the path of the program under test.
 func Program() string { return os.Getenv(programVariable) }
 
-// Build builds a package of the sources in src as bin/test/NAME there, with the flags of 'make build' and any others.
-// Go leaves a program alone that is up to date.
+// Build builds the package pkg of the source tree src as src/bin/test/NAME, and returns that path. It adds flags to
+// those of 'make build'. Go does not rebuild a program that is up to date.
 func Build(t testing.TB, src, pkg, name string, flags ...string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join(src, "bin/test", name))
@@ -113,7 +115,7 @@ func Released(t testing.TB, release string) (src, program string) {
 	const unpack = `[ -e unpacked ] || git -C "$0" archive "$1" | tar -x; touch unpacked`
 	err = errors.Join(err, os.MkdirAll(src, 0o755), runLocked(src, "bash", "-eo", "pipefail", "-c", unpack, top, release))
 	if err == nil {
-		err = os.Link(Build(t, src, "./cmd/varve", "varve"), program) // it appears when it is whole
+		err = os.Link(Build(t, src, "./cmd/varve", "varve"), program) // so other tests see only a complete program
 	}
 	if err != nil && !errors.Is(err, os.ErrExist) {
 		t.Fatal(err)
@@ -121,7 +123,7 @@ func Released(t testing.TB, release string) (src, program string) {
 	return src, program
 }
 
-// runLocked runs a command in a directory while no other test does.
+// runLocked runs a command in a directory, and holds a lock on the directory meanwhile to exclude other tests.
 func runLocked(dir string, args ...string) error {
 	lock, err := os.Open(dir)
 	if err != nil {

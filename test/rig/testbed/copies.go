@@ -13,8 +13,8 @@ import (
 	"github.com/varvefs/varve/segment"
 )
 
-// CompareCopies follows Down. It reads the stores of 'varve up', and fails if copies of a chunk's newest version differ. It
-// returns how many chunks have several.
+// CompareCopies reads the stores of 'varve up', and fails if the replicas of a chunk's newest version differ. It
+// returns how many chunks have several replicas. Call it after Down.
 func (c *Cluster) CompareCopies() (compared int, err error) {
 	dirs, _ := filepath.Glob(filepath.Join(c.Dir, "chunkd*[0-9]"))
 	all := newestCopies{}
@@ -34,7 +34,7 @@ func (c *Cluster) CompareCopies() (compared int, err error) {
 	return compared, err
 }
 
-// newestCopies has the copies with the highest version.
+// newestCopies maps each chunk to its replicas with the highest version.
 type newestCopies map[chunk.ID][]storedCopy
 
 type storedCopy struct {
@@ -58,7 +58,7 @@ func (all newestCopies) read(dir string) (err error) {
 	versions := map[chunk.ID]chunk.Version{}
 	s.Chunks(func(id chunk.ID, info segment.Info) bool { versions[id] = info.Version; return true })
 	for id, version := range versions {
-		if version == 0 { // it is known to be outdated
+		if version == 0 { // marks a replica that is known to be outdated
 			continue
 		}
 		k := storedCopy{dir: dir, version: version}
@@ -75,7 +75,8 @@ func (all newestCopies) read(dir string) (err error) {
 	return nil
 }
 
-// sumOf is a checksum of the bytes of a copy that are not zero, and their places: one copy may have zeros for a hole.
+// sumOf returns a checksum of a replica's blocks and their offsets. It skips blocks of zeros, since one replica may
+// store zeros where another has a hole.
 func sumOf(s *segment.Store, id chunk.ID, version chunk.Version) (sum uint32, err error) {
 	const block = 64 << 10
 	buf := engine.Alloc(block)

@@ -16,29 +16,30 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Mount is a mount of a cluster of Up that can be started again and again, each time in any Setting.
+// Mount is a mount of a cluster that 'varve up' runs. It can be started repeatedly, each time in any Setting.
 type Mount struct {
 	Dir              string   // the mount point
 	Setting          *Setting // of the last start
-	*process.Process          // its parent
+	*process.Process          // the mount's parent process
 
 	c    *Cluster
-	home string // has Dir, and is shared with the namespaces of its processes
+	home string // the parent directory of Dir; mounts below it propagate between namespaces
 }
 
-// NewMount makes the directory NAME beside the cluster's, with the mount point. Other users must be able to get there.
+// NewMount creates the mount point NAME/mnt beside the cluster's directory, but does not mount yet. Other users must be
+// able to reach that directory.
 func (c *Cluster) NewMount(name string) (*Mount, error) {
 	home := filepath.Join(filepath.Dir(c.Dir), name)
 	m := &Mount{Dir: filepath.Join(home, "mnt"), c: c, home: home}
 	if err := errors.Join(os.MkdirAll(m.Dir, 0o755), os.Chown(m.Dir, nobody, nobody)); err != nil {
 		return nil, err
 	}
-	// Private first, so that it is no peer of the mount that it lies on.
+	// Make the bind mount private before sharing it, so that it leaves the peer group of the mount that it lies on.
 	return m, errors.Join(unix.Mount(home, home, "", unix.MS_BIND, ""),
 		unix.Mount("", home, "", unix.MS_PRIVATE, ""), unix.Mount("", home, "", unix.MS_SHARED, ""))
 }
 
-// Start mounts with further variables of the environment and arguments, and checks that the mount is in its setting.
+// Start mounts in the setting s, with extra environment variables and arguments. It then calls CheckMode.
 func (m *Mount) Start(s *Setting, env []string, args ...string) (err error) {
 	command := append([]string{m.c.Program, "mount", "--foreground", "--config", m.c.Config(), m.Dir}, args...)
 	switch m.Setting = s; s {
@@ -69,7 +70,8 @@ func (m *Mount) Start(s *Setting, env []string, args ...string) (err error) {
 	return m.CheckMode()
 }
 
-// forUser gives the user a program, a key and a state, and returns the command with those.
+// forUser gives the user "nobody" copies of the program and the key, and a state directory. It returns the command line
+// changed to use them.
 func (m *Mount) forUser(command []string) ([]string, error) {
 	program, key, state := filepath.Join(m.home, filepath.Base(command[0])), filepath.Join(m.home, "key"), filepath.Join(m.home, "state")
 	const script = `[ -e "$1" ] || cp "$0" "$1"; cp "$2" "$3"; mkdir -p "$4"; chown "$5" "$1" "$3" "$4"`
@@ -83,7 +85,7 @@ func (m *Mount) forUser(command []string) ([]string, error) {
 		errors.Join(os.Chmod(m.c.Dir, 0o711), os.Chmod(m.c.Config(), 0o644))
 }
 
-// CheckMode asks 'varve status' whether the mount runs as its setting makes it.
+// CheckMode waits until 'varve status' shows the mount as connected, and in the modes that its Setting implies.
 func (m *Mount) CheckMode() error {
 	what := fmt.Sprintf("%s is in the setting %v, with the slower modes %q", m.Dir, m.Setting, m.Setting.modes)
 	return m.c.AwaitStatus(nil, time.Minute, what, func(s *wire.Status) bool {

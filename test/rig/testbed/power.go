@@ -16,20 +16,21 @@ import (
 
 // Server is a master, metalogger or chunkserver as 'varve up' runs it.
 type Server struct {
-	Name string   // of its log; that of a chunkserver, such as chunkd1, is that of its disk and its SSD, too
-	Args []string // the first is its role
+	Name string   // names its log file; for a chunkserver, such as chunkd1, also its disk and its SSD
+	Args []string // its command line, beginning with the role
 	pid  int
 }
 
-// Servers lists those that run, by name.
+// Servers lists the running servers, sorted by name.
 func (c *Cluster) Servers() []Server {
 	return slices.CompactFunc(c.serverProcesses(), func(a, b Server) bool { return a.Name == b.Name })
 }
 
-// serverProcesses is Servers with a master of several voters twice: it has a parent and a child.
+// serverProcesses lists the processes of all servers, sorted by name. In a cluster with several voters a master appears
+// twice, as a parent and a child.
 func (c *Cluster) serverProcesses() (list []Server) {
 	for _, pid := range c.withParents("") {
-		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // else it has ended
+		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // empty if the process has ended
 		args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:]
 		if !slices.Contains(args, filepath.Join(c.Dir, "daemons.toml")) {
 			continue
@@ -44,8 +45,8 @@ func (c *Cluster) serverProcesses() (list []Server) {
 	return list
 }
 
-// CutPower kills all servers so that none sees another one die. The hard disks then lack what only the logs on the SSDs
-// have. 'varve up' stands still until RestorePower.
+// CutPower stops and then kills all servers, so that none sees another one die. Data that was only in the logs on the
+// SSDs is then missing from the hard disks. 'varve up' is suspended until RestorePower.
 func (c *Cluster) CutPower() error {
 	if err := c.Supervisor.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -56,7 +57,7 @@ func (c *Cluster) CutPower() error {
 	}
 	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
 		for _, pid := range pids {
-			_ = syscall.Kill(pid, sig) // it may have ended
+			_ = syscall.Kill(pid, sig) // the process may have ended
 		}
 	}
 	return process.AwaitEnd(pids...)
@@ -65,11 +66,11 @@ func (c *Cluster) CutPower() error {
 // RestorePower lets 'varve up' start its servers again.
 func (c *Cluster) RestorePower() error { return c.Supervisor.Signal(syscall.SIGCONT) }
 
-// Prepare makes processes that become servers beside 'varve up' when start is called. A chunkserver gets the flags that
-// more returns for it, after its own.
+// Prepare starts a waiting shell for each server, outside 'varve up'. Calling start makes the shells execute the
+// servers. more returns extra flags for a chunkserver.
 //
-// A program that has files open on a mount cannot start the servers later: its child closes those files, which waits
-// for the servers.
+// The shells are started in advance because a program with files open on a mount cannot start a process while the
+// servers are down: the child closes those files, which waits for the servers.
 func (c *Cluster) Prepare(servers []Server, more func(chunkserver string) []string) (start func() error, err error) {
 	gate, opener, err := os.Pipe()
 	if err != nil {

@@ -15,17 +15,18 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// Setting is a way in which a mount runs on a host. The programs that use it are root's, in the test's namespaces.
+// Setting is a way to run a mount, such as read-only, as an ordinary user, or as in a container. The programs that use
+// the mount always run as root, in the test's namespaces.
 type Setting struct {
 	Name string
 	calls.Limits
 
-	modes      string                  // the slower ones in which it must run, as fuse.Mode names them
-	namespaces uintptr                 // of its own, besides that of mounts
-	enter      func(home string) error // makes its process what it is to be, in a namespace of mounts
+	modes      string                  // the slower modes that the mount must report, as fuse.Mode names them
+	namespaces uintptr                 // clone flags for its new namespaces, besides CLONE_NEWNS
+	enter      func(home string) error // prepares the mount's process before exec, in its new mount namespace
 }
 
-// The settings that tests name.
+// The settings that code refers to directly. allSettings has the others.
 var (
 	Root     = &Setting{Name: "root"}
 	ReadOnly = &Setting{Name: "read-only", Limits: calls.Limits{ReadOnly: true}}
@@ -45,10 +46,10 @@ var allSettings = Settings{
 	user,
 }
 
-// Settings are those of a run.
+// Settings is the list of settings from which a test run draws.
 type Settings []*Setting
 
-// ParseSettings takes names with commas between them. None means all.
+// ParseSettings parses a comma-separated list of names. An empty list selects all settings.
 func ParseSettings(names string) (list Settings, _ error) {
 	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return r == ',' || r == ' ' }) {
 		i := slices.IndexFunc(allSettings, func(s *Setting) bool { return s.Name == name })
@@ -63,7 +64,7 @@ func ParseSettings(names string) (list Settings, _ error) {
 	return list, nil
 }
 
-// Writable leaves ReadOnly out. If no other is left, Root takes its place.
+// Writable returns the settings that are not read-only, or only Root if there is none.
 func (l Settings) Writable() Settings {
 	if l = slices.DeleteFunc(slices.Clone(l), func(s *Setting) bool { return s.ReadOnly }); len(l) > 0 {
 		return l
@@ -73,7 +74,8 @@ func (l Settings) Writable() Settings {
 
 func (s *Setting) String() string { return s.Name }
 
-// inMode reports whether a mount has the right slower modes. It also lacks what the test lacks, as under process.Isolate.
+// inMode reports whether mode lists exactly the slower modes expected in this setting. Those include the modes that the
+// test's own environment forces, as under process.Isolate.
 func (s *Setting) inMode(mode string) bool {
 	set := func(list string) []string {
 		return slices.Compact(slices.Sorted(strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' })))
@@ -81,11 +83,12 @@ func (s *Setting) inMode(mode string) bool {
 	return slices.Equal(set(mode), set(s.modes+","+fuse.Mode()))
 }
 
-// enterArgument follows the name of a test's program that is to become a mount. Then come the setting, the mount's home,
-// and its command.
+// enterArgument, as the first argument, makes a test binary enter a Setting and execute a mount. The next arguments are
+// the setting's name, the mount's home directory, and the command line.
 const enterArgument = "-enter-setting"
 
-// Go cannot run code between fork and exec, so a mount's process begins as a copy of the test.
+// init enters a Setting and executes the mount if enterArgument is given. Go cannot run code between fork and exec, so
+// a mount's process begins as a copy of the test binary.
 func init() {
 	if len(os.Args) > 4 && os.Args[1] == enterArgument {
 		fmt.Fprintf(os.Stderr, "enter the setting %s: %v\n", os.Args[2], enterAndExec(os.Args[2], os.Args[3], os.Args[4:]))
@@ -102,7 +105,7 @@ func enterAndExec(name, home string, command []string) error {
 	if err == nil {
 		err = list[0].enter(home)
 	}
-	if err == nil { // a change of user clears it
+	if err == nil { // a change of user has cleared the parent-death signal
 		err = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM), 0, 0, 0)
 	}
 	if err != nil {
@@ -111,8 +114,8 @@ func enterAndExec(name, home string, command []string) error {
 	return unix.Exec(command[0], command, os.Environ())
 }
 
-// shareOnly has the test see what this namespace mounts below home, and nothing else. It drops the namespace's copies of
-// other mounts of FUSE, which would keep their processes from ending.
+// shareOnly lets only the mounts below home propagate from this namespace to the test's. It also unmounts the
+// namespace's copies of other Varve mounts, which would keep those mounts' processes from ending.
 func shareOnly(home string) error {
 	peer, err := unix.OpenTree(unix.AT_FDCWD, home, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
@@ -132,7 +135,7 @@ func shareOnly(home string) error {
 
 func mountProc(string) error { return unix.Mount("proc", "/proc", "proc", 0, "") }
 
-// keepDockerCaps leaves Docker's default capabilities, and CAP_SYS_ADMIN.
+// keepDockerCaps drops all Linux capabilities except Docker's default ones and CAP_SYS_ADMIN.
 func keepDockerCaps(string) error {
 	kept := []uintptr{
 		unix.CAP_CHOWN, unix.CAP_DAC_OVERRIDE, unix.CAP_FOWNER, unix.CAP_FSETID, unix.CAP_KILL, unix.CAP_SETGID, unix.CAP_SETUID,
@@ -143,17 +146,19 @@ func keepDockerCaps(string) error {
 		if slices.Contains(kept, c) {
 			continue
 		}
-		if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); err != nil && err != unix.EINVAL { // it does not exist
+		// EINVAL means that the kernel has no such capability.
+		if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); err != nil && err != unix.EINVAL {
 			return err
 		}
 	}
 	return nil
 }
 
-// nobody is the ordinary user, and its group.
+// nobody is the user and group ID of unprivileged mounts.
 const nobody = 65534
 
-// becomeUser first gives the namespace a /dev/fuse for all, as udev does, and lets users admit others to their mounts.
+// becomeUser switches to the user "nobody". It first gives the mount namespace a /dev/fuse that all users can open, as
+// udev does, and a fuse.conf with user_allow_other.
 func becomeUser(home string) error {
 	var fuseDevice unix.Stat_t
 	const scratch = "/dev/shm"

@@ -14,7 +14,7 @@ type Tally struct {
 	counts map[string]map[*Setting]int
 }
 
-// Add counts one more.
+// Add counts one event of the kind what in the setting s.
 func (t *Tally) Add(s *Setting, what string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package testbed runs clusters of the real program: on this machine, mostly by 'varve up', or on hosts of test/rig/lan.
-// test/suites/system, test/stress/torment and the six-machine plan of test/rig/plan use it. It also builds the programs, those of
-// releases included.
+// Package testbed runs clusters of the real program: on this machine, mostly by 'varve up', or on hosts of
+// test/rig/lan. test/suites/system, test/stress/torment and the six-machine plan of test/rig/plan use it. It also
+// builds the programs, those of releases included.
 //
 // Clusters share no directory, port or network, so any number of them can run side by side. One goroutine at a time may
 // start and end processes; any may run tools. Where a method takes a host, nil is this machine.
@@ -26,7 +26,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Key is a cluster key for hosts, as its file has it.
+// Key is the cluster key for clusters on test/rig/lan hosts, in hex as in a key file.
 const Key = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
 // Cluster is the processes and hosts of one cluster. It is ready for use when Program and Dir are set.
@@ -42,7 +42,8 @@ type Cluster struct {
 	started []*process.Process
 }
 
-// SmallSegments is the Env for a test. A soak keeps the default, with which each store prepares 516 MiB.
+// SmallSegments returns a Cluster.Env that gives chunkservers segments of 4 MiB. In a soak it keeps the default size,
+// with which each store preallocates 516 MiB.
 func SmallSegments() []string {
 	return []string{fmt.Sprint("VARVE_CHUNKD_SEGMENT_SIZE=", seeds.Count(4<<20, 0))}
 }
@@ -52,7 +53,7 @@ func (c *Cluster) UseSSDs() {
 	c.Env = append(c.Env, "VARVE_CHUNKD_DISK_KIND=hdd", "VARVE_CHUNKD_SSD="+c.SSD(""), "VARVE_CHUNKD_SSD_SIZE=64MiB")
 }
 
-// SSD is the directory of that SSD for a chunkserver, such as chunkd1.
+// SSD returns the path of the SSD that UseSSDs gives a chunkserver, such as chunkd1.
 func (c *Cluster) SSD(server string) string { return filepath.Join(c.Dir, "ssd", server) }
 
 // AddHost switches on a host with these files. All hosts of a cluster are in one /24 network.
@@ -74,12 +75,12 @@ func (c *Cluster) AddHost(name, addr string, files map[string]string) (h *lan.Ho
 	return h, err
 }
 
-// Daemon starts the program with the log NAME.log.
+// Daemon starts varve with args in the background, and appends its output to NAME.log.
 func (c *Cluster) Daemon(on *lan.Host, name string, args ...string) (*process.Process, error) {
 	return c.Background(on, name, exec.Command(c.Program, args...))
 }
 
-// Background is Daemon for any command.
+// Background starts any command in the background, and appends its output to NAME.log. Close kills it.
 func (c *Cluster) Background(on *lan.Host, name string, cmd *exec.Cmd) (*process.Process, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func (c *Cluster) Background(on *lan.Host, name string, cmd *exec.Cmd) (*process
 	return p, err
 }
 
-// Up starts 'varve up' on the directory, also again, and waits until it is ready.
+// Up starts or restarts 'varve up' in c.Dir, and waits until the cluster is ready.
 func (c *Cluster) Up(args ...string) (err error) {
 	if c.Supervisor, err = c.Daemon(nil, "up", append([]string{"up", "--dir", c.Dir}, args...)...); err != nil {
 		return err
@@ -100,7 +101,7 @@ func (c *Cluster) Up(args ...string) (err error) {
 	return c.Supervisor.AwaitLog("Ctrl-C stops it.")
 }
 
-// Down stops 'varve up' as Ctrl-C does, if it runs. No process may be left.
+// Down stops 'varve up' as Ctrl-C does, if it runs. If processes of the cluster are left, it kills them and fails.
 func (c *Cluster) Down() (err error) {
 	if c.Supervisor != nil && c.Supervisor.Running() {
 		err = c.Supervisor.Stop(syscall.SIGINT)
@@ -121,10 +122,10 @@ func (c *Cluster) Close() {
 	}
 }
 
-// Config is the configuration for tools and mounts on this machine.
+// Config returns the path of the configuration file for tools and mounts on this machine.
 func (c *Cluster) Config() string { return filepath.Join(c.Dir, "client.toml") }
 
-// Logs is the end of every log.
+// Logs returns the end of each log file of the cluster.
 func (c *Cluster) Logs() string { return process.Logs(c.Dir) }
 
 // Tool runs the program to its end, and returns what it has printed.
@@ -135,7 +136,7 @@ func (c *Cluster) Tool(on *lan.Host, args ...string) (string, error) {
 	return on.RunFor(latency.Bound(time.Minute), c.Program, args...)
 }
 
-// Status asks 'varve status'.
+// Status runs 'varve status' and returns the parsed result.
 func (c *Cluster) Status(on *lan.Host) (*wire.Status, error) {
 	s := new(wire.Status)
 	out, err := c.Tool(on, "status", "--json")
@@ -145,12 +146,12 @@ func (c *Cluster) Status(on *lan.Host) (*wire.Status, error) {
 	return s, json.Unmarshal([]byte(out), s)
 }
 
-// Await waits for something that takes no longer than limit on an idle machine.
+// Await polls until cond holds. limit is the time allowed on an idle machine; latency.Bound extends it elsewhere.
 func (c *Cluster) Await(limit time.Duration, what string, cond func() bool) error {
 	return process.Await(latency.Bound(limit), what, cond)
 }
 
-// AwaitStatus is Await for a status.
+// AwaitStatus polls 'varve status' until ok accepts the result. On a timeout the error includes the status.
 func (c *Cluster) AwaitStatus(on *lan.Host, limit time.Duration, what string, ok func(*wire.Status) bool) error {
 	err := c.Await(limit, what, func() bool {
 		s, err := c.Status(on)
@@ -173,17 +174,17 @@ func ServersUp(s *wire.Status) (n int) {
 	return n
 }
 
-// Processes lists those of the program that name the cluster's directory. The role is a command (master, chunkd,
-// mount), a chunkserver of 'varve up' (chunkd1), a mount point, or "" for all.
+// Processes returns the PIDs of the varve processes whose arguments name the cluster's directory. The role is a command
+// (master, chunkd, mount), a chunkserver of 'varve up' (chunkd1), a mount point, or "" for all.
 //
-// The worker of a mount stands for its parent.
+// Of a mount it lists the worker, and not the parent.
 func (c *Cluster) Processes(role string) []int {
 	pids, parents := c.withParents(role), map[int]bool{}
 	for _, pid := range pids {
 		if env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)); strings.Contains(string(env), "VARVE_MOUNT_WORKER=") {
 			text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 			_, rest, _ := strings.Cut(string(text), "PPid:")
-			_, _ = fmt.Sscan(rest, &pid) // else it has ended
+			_, _ = fmt.Sscan(rest, &pid) // fails only if the worker has ended
 			parents[pid] = true
 		}
 	}
@@ -214,12 +215,12 @@ func (c *Cluster) withParents(role string) (pids []int) {
 // Kill kills the Processes of a role at once, and returns when they are gone.
 func (c *Cluster) Kill(role string) error {
 	if role == "" && c.Supervisor != nil {
-		_ = c.Supervisor.Signal(syscall.SIGSTOP) // see Process.Kill
+		_ = c.Supervisor.Signal(syscall.SIGSTOP) // so that it restarts no child
 	}
 	pids := c.withParents(role)
 	for _, pid := range pids {
 		if c.Supervisor == nil || pid != c.Supervisor.Pid() {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+			_ = syscall.Kill(pid, syscall.SIGKILL) // the process may have ended
 		}
 	}
 	if role == "" && c.Supervisor != nil {
@@ -241,8 +242,8 @@ func (c *Cluster) Mount(on *lan.Host, dir string, args ...string) error {
 	return err
 }
 
-// Unmount takes a mount of this machine away, if it is still there, and waits for its process. umount(2) does not, and
-// what is unwritten needs a cluster that is still up.
+// Unmount unmounts dir on this machine, if it is still mounted, and waits for the mount's process to end. umount(2)
+// does not wait, and the cluster must stay up until the mount has written its data.
 func (c *Cluster) Unmount(dir string) error {
 	if err := syscall.Unmount(dir, 0); err != nil && err != syscall.EINVAL {
 		return fmt.Errorf("unmount %s: %w", dir, err)

@@ -1,6 +1,6 @@
-// Package tmpfs keeps the temporary files of a package's tests in memory. It is for tests that kill processes but cut no
-// power: their syncs prove nothing, and on a busy disk they take so long that leases run out. Only TestMain
-// calls it; it has no state.
+// Package tmpfs keeps the temporary files of a package's tests in memory. It is for tests that kill processes but cut
+// no power: their syncs prove nothing, and on a busy disk they take so long that leases run out. Only TestMain calls
+// it; it has no state.
 package tmpfs
 
 import (
@@ -17,7 +17,7 @@ const (
 	room  = 6 << 30
 )
 
-// Run is m.Run with TMPDIR in memory. The disk serves where memory is short, and in a soak.
+// Run calls m.Run with TMPDIR in /dev/shm. It leaves TMPDIR alone if /dev/shm has too little room, and in a soak.
 func Run(m *testing.M) int {
 	var st unix.Statfs_t
 	if latency.Enforced() || unix.Statfs(place, &st) != nil || int64(st.Bavail)*int64(st.Bsize) < room {
