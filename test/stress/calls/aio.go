@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pool keeps the kernel's queues for asynchronous calls, which are slow to destroy. Each has one call at a time.
+// pool reuses AIO contexts or io_urings, which are slow to destroy. Each serves one call at a time.
 type pool[Q comparable] struct {
 	create func() (Q, error)
 	mu     sync.Mutex
@@ -31,7 +31,7 @@ func (p *pool[Q]) put(q Q) {
 	p.idle = append(p.idle, q)
 }
 
-// outcome converts what unix.Syscall returns.
+// outcome converts the results of unix.Syscall to a count and an error.
 func outcome(n, _ uintptr, errno unix.Errno) (int, error) {
 	if errno != 0 {
 		return 0, errno
@@ -39,7 +39,7 @@ func outcome(n, _ uintptr, errno unix.Errno) (int, error) {
 	return int(n), nil
 }
 
-// completion converts the result of an asynchronous call.
+// completion converts the result of an asynchronous call, a count or a negative errno, to a count and an error.
 func completion(n int64) (int, error) { return outcome(uintptr(n), 0, unix.Errno(max(-n, 0))) }
 
 // vector returns the address of an array of struct iovec, which stays valid while it is pinned.

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// repeat calls part until n bytes are done or it does none. A signal can cut each call of this file short.
+// repeat calls part until n bytes are transferred or a call transfers none. A signal can cut splice, sendfile and
+// copy_file_range short.
 func repeat(n int, part func(done int) (int, error)) (done int, err error) {
 	for done < n {
 		more, err := again(func() (int, error) { return part(done) })
@@ -21,7 +22,7 @@ func repeat(n int, part func(done int) (int, error)) (done int, err error) {
 	return done, nil
 }
 
-// throughPipe is repeat for the parts of b that fit into a pipe.
+// throughPipe makes a pipe, and calls move with successive parts of b that fit into the pipe.
 func throughPipe(b []byte, move func(r, w int, part []byte) (int, error)) (int, error) {
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
@@ -114,7 +115,7 @@ func copyOut(f *File, fd int, a Args) (Result, error) {
 // siblingName is an unused path in the file's directory.
 func (f *File) siblingName() string { return fmt.Sprintf("%s.%x", f.Path, rand.Uint64()) }
 
-// withSibling makes another file of the same mount, which has the data.
+// withSibling creates a temporary file with the data in f's directory, calls use with it, and removes it.
 func (f *File) withSibling(data []byte, use func(fd int) (int, error)) (int, error) {
 	path := f.siblingName()
 	fd, err := Open(path, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL)

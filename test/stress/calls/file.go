@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// File is what one program has open of a file. A descriptor is opened when it is first used.
+// File holds the descriptors that one test program has for a file. Each is opened when it is first used.
 type File struct {
 	Path    string
 	rows    Selection
 	open    map[descriptor]int
-	mapping []byte // of mapOnce
+	mapping []byte // the mapping that mapOnce keeps until Close
 }
 
 // File returns a file whose calls are counted in s.
@@ -20,7 +20,8 @@ func (s Selection) File(path string) *File {
 	return &File{Path: path, rows: s, open: map[descriptor]int{}}
 }
 
-// OpenAll opens the descriptors of the selected rows. A later open would renew what the kernel knows of the file.
+// OpenAll opens the descriptors of the selected rows in advance. An open during the test would refresh the kernel's
+// cache of the file.
 func (f *File) OpenAll() error {
 	for _, r := range f.rows.rows {
 		if r.via.brief {
@@ -33,7 +34,7 @@ func (f *File) OpenAll() error {
 	return nil
 }
 
-// Fd is the descriptor with O_RDWR alone.
+// Fd returns the descriptor that is opened with O_RDWR and no other flag.
 func (f *File) Fd() (int, error) { return f.descriptor(plain) }
 
 func (f *File) descriptor(d descriptor) (int, error) {
@@ -69,7 +70,8 @@ func (f *File) Close() (err error) {
 	return err
 }
 
-// Do makes the call of any row. A short write is an error, and so is a row of Fail that does not fail as it should.
+// Do makes the call of row r, which need not be selected. A short write is an error. So is a row with the effect Fail
+// that does not fail with the expected errno.
 func (f *File) Do(r *Row, a Args) (got Result, err error) {
 	fd, err := f.descriptor(r.via)
 	if err != nil {
@@ -110,7 +112,7 @@ func (f *File) call(r *Row, fd int, a Args) (Result, error) {
 // Open is open(2) with O_CLOEXEC. Unlike package os it makes no other call.
 func Open(path string, flags int) (int, error) { return unix.Open(path, flags|unix.O_CLOEXEC, 0o644) }
 
-// again repeats a call that a signal has interrupted.
+// again repeats a call while it fails with EINTR.
 func again(call func() (int, error)) (int, error) {
 	for {
 		if n, err := call(); err != unix.EINTR {

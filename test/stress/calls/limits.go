@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// Limits say what a mount cannot do. The zero value is for root's.
+// Limits say what a mount cannot do. The zero value describes a writable mount that root runs on the host.
 type Limits struct {
-	// ReadOnly: only rows that look are left. Their descriptors are opened with O_RDONLY, and their locks are shared.
+	// ReadOnly leaves only the rows that change nothing. They open with O_RDONLY, and take shared locks.
 	ReadOnly bool
-	// Hidden: /proc does not show it the calls. By docs/reference/known-faults.md it may then ignore RWF_APPEND and
-	// RWF_NOAPPEND, and refuse ftruncate once with EINTR.
+	// Hidden means that the mount cannot see its callers' system calls in /proc. It may then ignore RWF_APPEND and
+	// RWF_NOAPPEND, and refuse ftruncate once with EINTR (docs/reference/known-faults.md).
 	Hidden bool
-	// Direct: its files bypass the page cache.
+	// Direct means that the mount's files bypass the page cache.
 	Direct bool
 }
 
-// For selects the rows for a mount.
+// For selects the rows that work on a mount with the limits l.
 func (s Selection) For(l Limits) Selection {
 	if s.limits = l; l.ReadOnly {
 		s = s.Of(Read, Load, Stat, SeekEnd, Lock, Access).Without(makesSibling)
@@ -30,7 +30,7 @@ func (s Selection) For(l Limits) Selection {
 	return s
 }
 
-// Mount is where a file or a directory is on one mount.
+// Mount is the path of a file or directory on one mount, with that mount's limits.
 type Mount struct {
 	Path string
 	Name string // for reports
@@ -39,7 +39,7 @@ type Mount struct {
 
 func (m Mount) String() string { return m.Name }
 
-// Writer draws one of the mounts that are not read-only.
+// Writer returns the index of a random mount that is not read-only.
 func Writer(mounts []Mount, random *rand.Rand) int {
 	order := random.Perm(len(mounts))
 	return order[slices.IndexFunc(order, func(i int) bool { return !mounts[i].ReadOnly })]

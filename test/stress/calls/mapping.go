@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel does the loads and stores, as copies to and from a file in memory. So a fault is an error and no SIGBUS, and
-// Go knows that the thread may wait for the mount.
+// The rows that use mappings let the kernel do the loads and stores, as copies to and from a memfd. So a bad page gives
+// an error instead of SIGBUS, and the Go runtime knows that the thread may block on the mount.
 
 // mapper maps the bytes from the beginning of a page to end.
 type mapper func(f *File, fd int, begin, end int64, protection int) (pages []byte, unmap func() error, err error)
@@ -20,9 +20,9 @@ func mapAnew(flags int) mapper {
 	}
 }
 
-// mapOnce uses a mapping that stays until Close.
+// mapOnce is a mapper that maps the file at its first call, and reuses that mapping until File.Close.
 func mapOnce(f *File, fd int, begin, end int64, _ int) (pages []byte, unmap func() error, err error) {
-	const size = 256 << 20 // more than any file has
+	const size = 256 << 20 // larger than any test file
 	if f.mapping == nil {
 		protection := unix.PROT_READ
 		if !f.rows.limits.ReadOnly {
@@ -35,7 +35,7 @@ func mapOnce(f *File, fd int, begin, end int64, _ int) (pages []byte, unmap func
 	return f.mapping[begin:end], func() error { return nil }, nil
 }
 
-// loads ends before the first page that faults.
+// loads returns a call that reads through a mapping. The data ends before the first page that faults.
 func loads(m mapper) call {
 	return func(f *File, fd int, a Args) (Result, error) {
 		inside := a.Off % int64(os.Getpagesize())

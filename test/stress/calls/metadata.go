@@ -51,7 +51,8 @@ func fallocate(mode uint32) call {
 	return func(_ *File, fd int, a Args) (Result, error) { return Result{}, unix.Fallocate(fd, mode, a.Off, a.N) }
 }
 
-// refusedMode tries a mode that FUSE does not have. The offset is odd, so that ext4 refuses it, too.
+// refusedMode returns a call of fallocate with a mode that FUSE lacks, which must fail. The offset is odd, so that ext4
+// refuses the call, too.
 func refusedMode(mode uint32) call {
 	odd := func(_ *File, fd int, a Args) (Result, error) { return Result{}, unix.Fallocate(fd, mode, a.Off|1, a.N) }
 	return fails(odd, unix.EOPNOTSUPP, unix.EINVAL)
@@ -69,7 +70,7 @@ func setAttribute(_ *File, fd int, a Args) (Result, error) {
 	return Result{}, unix.Fsetxattr(fd, "user.calls", []byte{byte(a.N)}, 0)
 }
 
-// either chooses by On.
+// either returns on if a.On is set, and otherwise off.
 func (a Args) either(on, off int) int {
 	if a.On {
 		return on

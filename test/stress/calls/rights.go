@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// otherUser is the user and the group of Permit, Own and Access.
+// otherUser is the user and group ID that the effects Permit, Own and Access use besides root.
 const otherUser = 4002
 
 func chmod(f *File, _ int, a Args) (Result, error) {
@@ -26,7 +26,8 @@ func chown(f *File, _ int, a Args) (Result, error) {
 	return Result{}, unix.Chown(f.Path, a.either(otherUser, 0), -1)
 }
 
-// setACL names the other user or a third one. The mode is 640 either way, and a later chmod overrides both.
+// setACL sets an ACL that lets otherUser read if a.On is set, and otherwise an unrelated user. The mode is 640 either
+// way, and a later chmod overrides both.
 func setACL(f *File, _ int, a Args) (Result, error) {
 	const version, owner, user, group, mask, others = 2, 1, 2, 4, 0x10, 0x20
 	acl, err := binary.Append([]byte{version, 0, 0, 0}, binary.LittleEndian, []struct {
@@ -39,7 +40,8 @@ func setACL(f *File, _ int, a Args) (Result, error) {
 	return Result{}, err
 }
 
-// openAsOther changes the user of one thread. It begins at the file's directory, so those above may be private.
+// openAsOther reports whether otherUser can open the file, by switching one thread to that user. The lookup starts at
+// the file's directory, so the directories above it may be private.
 func openAsOther(f *File, _ int, _ Args) (Result, error) {
 	groups, err := unix.Getgroups()
 	if err != nil {

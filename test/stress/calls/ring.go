@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ring is an io_uring with one entry. Package giouring would need a flag of the linker in every test that uses the table.
+// ring is an io_uring with one entry. Package giouring would need a flag of the linker in every test that uses the
+// table.
 type ring struct {
 	fd              int
 	params          ringParams
@@ -56,7 +57,7 @@ var rings = pool[*ring]{create: func() (r *ring, err error) {
 
 func (r *ring) word(at uint32) *atomic.Uint32 { return (*atomic.Uint32)(unsafe.Pointer(&r.queues[at])) }
 
-// submit waits for the result.
+// submit runs the request on an io_uring, and waits for its result.
 func (q ringRequest) submit() (int, error) {
 	r, err := rings.get()
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Selection is some rows of the table. Those that are derived from it share its counts.
+// Selection is a subset of the table's rows. Selections that are derived from it share its counts of calls.
 type Selection struct {
 	rows   []*Row
 	counts map[*Row]*atomic.Int64
@@ -30,7 +30,8 @@ func All() Selection {
 	return s.Without(unavailable())
 }
 
-// Select selects those of All whose names match the regular expression only, and not skip. Either may be empty.
+// Select selects the rows of All whose names match the regular expression only, but do not match skip. Either
+// expression may be empty.
 func Select(only, skip string) (Selection, error) {
 	wanted, err := regexp.Compile(only)
 	skipped, skipErr := regexp.Compile(skip)
@@ -44,7 +45,8 @@ func Select(only, skip string) (Selection, error) {
 	return s, nil
 }
 
-// unavailable asks the kernel, not the file system under test.
+// unavailable returns the traits that this kernel or user cannot run. It probes a memfd, not the file system under
+// test.
 var unavailable = sync.OnceValue(func() (t Trait) {
 	for trait, try := range map[Trait]transfer{useAIO: aioWrite, useRing: ringWrite, noAppend: pwritev2(unix.RWF_NOAPPEND)} {
 		_, err := withMemory(nil, func(fd int) (int, error) { return try(fd, [][]byte{aligned(1)}, 0) })
@@ -69,7 +71,7 @@ func (s Selection) Without(t Trait) Selection {
 	return s.Where(func(r *Row) bool { return !r.Has(t) })
 }
 
-// ForDirectIO selects the rows for a mount with direct_io. Linux allows it shared mappings from 6.6 on.
+// ForDirectIO selects the rows for a mount with direct_io, where Linux allows shared mappings only from 6.6 on.
 func (s Selection) ForDirectIO() Selection {
 	if beforeLinux66() {
 		return s.Without(mapsShared)
@@ -79,7 +81,7 @@ func (s Selection) ForDirectIO() Selection {
 
 var beforeLinux66 = sync.OnceValue(func() bool {
 	var major, minor int
-	release, _ := os.ReadFile("/proc/sys/kernel/osrelease") // else all rows are tried
+	release, _ := os.ReadFile("/proc/sys/kernel/osrelease") // if unreadable, the kernel counts as new
 	_, err := fmt.Sscanf(string(release), "%d.%d", &major, &minor)
 	return err == nil && (major < 6 || major == 6 && minor < 6)
 })
@@ -89,8 +91,8 @@ func (s Selection) Of(effects ...Effect) Selection {
 	return s.Where(func(r *Row) bool { return slices.Contains(effects, r.Effect) })
 }
 
-// Sample selects up to three rows of each effect, and often the most common one. The descriptors that are open decide how
-// a mount treats a file, and one call can hide the fault of another. So each file gets only a few rows.
+// Sample selects up to three rows of each effect, and often the most common one. The descriptors that are open decide
+// how a mount treats a file, and one call can hide the fault of another. So each file gets only a few rows.
 func (s Selection) Sample(random *rand.Rand) Selection {
 	all, taken, most := s.rows, map[Effect]int{}, 1+random.IntN(3)
 	s.rows = nil
@@ -103,8 +105,8 @@ func (s Selection) Sample(random *rand.Rand) Selection {
 	return s
 }
 
-// Draw draws one of the effects that have rows, and then one of its rows. It returns nil if there is none. An effect that
-// is given twice is twice as likely.
+// Draw draws one of the effects that have rows, and then one of its rows. It returns nil if there is none. An effect
+// that is given twice is twice as likely.
 func (s Selection) Draw(random *rand.Rand, effects ...Effect) *Row {
 	for _, i := range random.Perm(len(effects)) {
 		if rows := s.Of(effects[i]).rows; len(rows) > 0 {

@@ -146,7 +146,7 @@ func Common(e Effect) *Row {
 	return table[slices.IndexFunc(table, func(r *Row) bool { return r.Effect == e })]
 }
 
-// Named is the row of that name, which must exist.
+// Named returns the row with the given name, which must exist.
 func Named(name string) *Row {
 	return table[slices.IndexFunc(table, func(r *Row) bool { return r.Name == name })]
 }

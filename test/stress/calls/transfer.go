@@ -26,7 +26,7 @@ func pwritev2(flags int) transfer {
 	return func(fd int, b [][]byte, off int64) (int, error) { return unix.Pwritev2(fd, b, off, flags) }
 }
 
-// seeking sets the position first.
+// seeking returns a transfer that seeks to the offset and then calls t.
 func seeking(t transfer) transfer {
 	return func(fd int, b [][]byte, off int64) (int, error) {
 		if _, err := unix.Seek(fd, off, io.SeekStart); err != nil {
@@ -36,7 +36,7 @@ func seeking(t transfer) transfer {
 	}
 }
 
-// aligned returns memory that begins with a page.
+// aligned returns n bytes of page-aligned memory.
 func aligned(n int64) []byte {
 	page := uintptr(os.Getpagesize())
 	b := make([]byte, n+int64(page))
@@ -67,7 +67,7 @@ func writes(t transfer, buffers int) call {
 	}
 }
 
-// wrote is the result of a call that must write all N bytes.
+// wrote makes a Result from a write's count and error. Writing fewer than a.N bytes is an error.
 func (a Args) wrote(n int, err error) (Result, error) {
 	if err == nil && int64(n) != a.N {
 		err = fmt.Errorf("only %#x of %#x bytes", n, a.N)
@@ -85,7 +85,7 @@ func withPosition(c call) call {
 	}
 }
 
-// fails expects one of the errors.
+// fails returns a call that succeeds only if c fails with one of the wanted errors.
 func fails(c call, want ...error) call {
 	return func(f *File, fd int, a Args) (Result, error) {
 		if _, err := c(f, fd, a); !slices.Contains(want, err) {
@@ -95,7 +95,7 @@ func fails(c call, want ...error) call {
 	}
 }
 
-// writesJunk writes at some distance behind Off.
+// writesJunk returns a call that writes filler bytes at Args.Off + distance.
 func writesJunk(t transfer, distance int64) call {
 	return func(f *File, fd int, a Args) (Result, error) {
 		return writes(t, 1)(f, fd, Args{Off: a.Off + distance, N: a.N, Data: bytes.Repeat([]byte{0xfd}, int(a.N))})
@@ -114,7 +114,7 @@ func badBuffer(t transfer) call {
 	}
 }
 
-// withMemory makes a file in memory, which has the data.
+// withMemory creates a memfd with the data, calls use with it, and closes it.
 func withMemory(data []byte, use func(fd int) (int, error)) (int, error) {
 	fd, err := unix.MemfdCreate("calls", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -123,7 +123,7 @@ func withMemory(data []byte, use func(fd int) (int, error)) (int, error) {
 	return fillAndUse(fd, data, use)
 }
 
-// fillAndUse closes fd in the end.
+// fillAndUse writes data to fd, calls use, and closes fd.
 func fillAndUse(fd int, data []byte, use func(fd int) (int, error)) (n int, err error) {
 	if _, err = (Args{N: int64(len(data))}).wrote(unix.Pwrite(fd, data, 0)); err == nil {
 		n, err = use(fd)

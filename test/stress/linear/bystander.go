@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// scribble writes unaligned blocks before the first record of a Parallel file, until it is stopped. So its mount takes
-// turns at the chunk of the records, and may be killed: no call of the history depends on what it loses.
+// scribble writes unaligned blocks before the first record of a Mix.Parallel file, until it is stopped. So its mount
+// competes for the chunk with the records, yet may be killed: no checked call depends on these bytes.
 func scribble(path string, random *rand.Rand, stop <-chan struct{}) (writes int64) {
 	const most, span = 50_000, 1 << 20
 	block := bytes.Repeat([]byte{0xff}, most)

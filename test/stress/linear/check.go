@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// ErrUndecided says that the checker has reached its limit.
+// ErrUndecided means that the search for a valid order has reached its limit without a verdict.
 var ErrUndecided = errors.New("the check is undecided")
 
-// History is what programs have called and got.
+// History is the recorded calls of concurrent programs, with their results and times.
 type History struct {
 	start state
 	calls []call
 }
 
-// Check checks the bytes, the names and the rights, each in a search of at most limit positions.
-// Any error but ErrUndecided has the history.
+// Check checks that the history is linearizable. It searches separately for the file's bytes, the names and the
+// permissions, each through at most limit positions. Any error but ErrUndecided describes the offending calls.
 func (h History) Check(limit int) error {
 	all := located(h.calls)
 	if err := tornAppend(all); err != nil {
@@ -41,7 +41,8 @@ func (h History) Check(limit int) error {
 	return undecided
 }
 
-// tornAppend looks for an append whose halves were found apart. The calls are located, and in the order of their programs.
+// tornAppend returns an error if reads have found the two halves of one append in records that are not adjacent. calls
+// must come from located, with each program's calls in order.
 func tornAppend(calls []call) error {
 	for i, c := range calls {
 		if c.second && c.mark != unread && calls[i-1].mark != unread && c.at != calls[i-1].at+1 {
@@ -51,13 +52,15 @@ func tornAppend(calls []call) error {
 	return nil
 }
 
-// meetsTruncation says whether c is a stat of 0.4.0 for which the kernel may have put its own size into the mount's answer.
+// meetsTruncation reports whether c is a stat on a mount of 0.4.0 that overlapped a truncation on the same mount. The
+// kernel may then have replaced the size in the mount's answer by its own.
 func (h History) meetsTruncation(c call) bool {
 	return c.kind == stat && c.released && slices.ContainsFunc(h.calls, func(met call) bool { return met.kind == truncate && c.meets(met) })
 }
 
-// bounded makes two calls of a question for the size whose answer is the end of a write that it has met, if it has also
-// met one that reaches further. Mounts that share W are asked one by one, so the size need only lie between two true ones.
+// bounded relaxes a stat or seek that returned the end of one concurrent write, while another concurrent write reached
+// further. It splits that call into a lower and an upper bound. Mounts that share the capability W are asked for the
+// size one by one, so the result need only lie between two true sizes.
 func bounded(calls []call) []call {
 	for i, c := range calls {
 		met := func(reaches func(int) bool) bool {
@@ -73,8 +76,8 @@ func bounded(calls []call) []call {
 	return calls
 }
 
-// located spares the checker the orders of changes that make no difference. A record never moves, so an append took
-// place where a read has found it. Records that no read has found are all alike.
+// located returns a copy of calls that leaves the search fewer orders to try. A record never moves, so each append gets
+// the position at which a read has found it. Records that no read has found all get the mark unread.
 func located(calls []call) []call {
 	found := map[mark]int{}
 	for _, c := range calls {
@@ -95,7 +98,8 @@ func located(calls []call) []call {
 	return calls
 }
 
-// operations extends each cached call over the changes of its own mount that it has met.
+// operations gives each call the interval in which it must take effect. For a call that the kernel may answer from its
+// cache, the interval is widened to cover the concurrent changes on the same mount.
 func operations(calls []call) (ops []operation) {
 	for _, c := range calls {
 		op := operation{c, c.begun, c.end}

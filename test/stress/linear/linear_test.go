@@ -10,14 +10,14 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// TestLocalFileSystem: the model asks for nothing that a local disk does not give.
+// TestLocalFileSystem checks that the model accepts the histories of a local disk.
 func TestLocalFileSystem(t *testing.T) {
 	dir, err := os.MkdirTemp("/var/tmp", "varve-linear-test-") // tmpfs lacks some modes of fallocate
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	rows := calls.All().Without(calls.Direct) // ext4 wants it aligned, and does not keep its cache coherent
+	rows := calls.All().Without(calls.Direct) // ext4 needs O_DIRECT aligned, and its cache is not coherent with it
 	undecided := 0
 	for seed := range seeds.Of(t, 20) {
 		mix := Mix{Truncations: seed%2 == 0, Names: true, Parallel: seed%3 == 0, Rights: []calls.Effect{calls.Permit, calls.Own, "", "", ""}[seed%5]}

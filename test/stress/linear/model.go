@@ -61,16 +61,16 @@ func (k kind) cached() bool {
 	return k == read || k == stat || k == seekEnd || k == lookup || k == atLeast || k == atMost || k == access
 }
 
-// mark tells records apart, and the files that are renamed. Every byte of a record is its mark.
+// mark identifies a record, or one of the files that are renamed. Every byte of a record is its mark.
 type mark byte
 
 const (
 	hole   mark = 0    // a record of zeros; a name without a file
 	unread mark = 0xfe // any record that no read has found
-	behind mark = 0xff // what a read finds behind the end
+	behind mark = 0xff // the result of a read beyond the end of the file
 )
 
-// outcome is how a rename has ended. It never replaces a name.
+// outcome is the result of a rename with RENAME_NOREPLACE.
 type outcome string
 
 const (
@@ -79,7 +79,7 @@ const (
 	taken  outcome = "EEXIST"
 )
 
-// directory has the file of each name.
+// directory holds, for each of the test's names, the mark of the file that has the name.
 type directory [4]mark
 
 // call is a call with its result.
@@ -88,26 +88,26 @@ type call struct {
 	row        string
 	mount      int
 	begun, end int64 // ns
-	released   bool  // by a mount of 0.4.0
+	released   bool  // made on a mount that runs a released version (Mount.Released)
 
-	at      int // a record, a size in records, or a name
+	at      int // a record's index, a size in records, or a name's index
 	more    int // further records that a write has covered
 	mark    mark
-	last    bool // a direct read has met the end behind this record
+	last    bool // a direct read has found the end of the file right after this record
 	oldSize bool // see calls.OldSize
-	second  bool // an append is the second half of the call that has the mark before
+	second  bool // this is the second half of an append; the first half has the preceding mark
 	allowed bool
 	to      int
 	outcome outcome
 	listed  directory
 }
 
-// reach is the size that a write leaves at least.
+// reach returns the least size of the file, in records, after the write c.
 func (c call) reach() int { return c.at + c.more + 1 }
 
 func (c call) overlaps(o call) bool { return o.begun <= c.end && c.begun <= o.end }
 
-// meets says whether two calls were under way on one mount at the same time.
+// meets reports whether two calls overlapped in time on the same mount.
 func (c call) meets(o call) bool { return o.mount == c.mount && c.overlaps(o) }
 
 func (c call) String() string {
@@ -129,9 +129,10 @@ func (c call) String() string {
 	return fmt.Sprintf("%s [%d] = %d", c.kind, c.at, c.mark)
 }
 
-// state is comparable.
+// state is the model of the file, the names and the permissions. It must stay comparable, since it is part of a map
+// key.
 type state struct {
-	records   string // a mark for each
+	records   string // one mark for each record
 	shortened bool
 	names     directory
 	allowed   bool // another user may read
@@ -148,12 +149,12 @@ func (s state) record(at int) mark {
 	return mark(s.records[at])
 }
 
-// padded are the records, with holes up to n.
+// padded returns the records, extended with holes to at least n.
 func (s state) padded(n int) string {
 	return s.records + strings.Repeat("\x00", max(n-len(s.records), 0))
 }
 
-// step says whether c can take effect in s, and what follows.
+// step reports whether the call c and its result are possible in state s, and returns the state after c.
 func (s state) step(c call) (ok bool, next state) {
 	size := len(s.records)
 	switch c.kind {

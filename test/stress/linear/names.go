@@ -34,7 +34,7 @@ func (p *program) rename() error {
 
 func (p *program) lookup() error { return p.lookupAt(p.random.IntN(len(directory{}))) }
 
-// lookupAt finds the file of a name by lstat, or by open.
+// lookupAt records which file has the name with the index at, using lstat or open at random.
 func (p *program) lookupAt(at int) (err error) {
 	var st unix.Stat_t
 	flags := []int{unix.O_RDONLY, unix.O_WRONLY | unix.O_APPEND}[p.random.IntN(2)]
@@ -61,7 +61,7 @@ func statOpened(path string, flags int, st *unix.Stat_t) error {
 	return errors.Join(unix.Fstat(fd, st), unix.Close(fd))
 }
 
-// list reads the directory with one call, during which ext4 changes no name.
+// list reads the directory with a single getdents, which on ext4 is atomic against renames.
 func (p *program) list() error {
 	fd, err := unix.Open(filepath.Join(p.dir, "names"), unix.O_CLOEXEC|unix.O_DIRECTORY, 0)
 	if err != nil {
@@ -79,8 +79,8 @@ func (p *program) list() error {
 	return errors.Join(os.NewSyscallError("getdents", err), unix.Close(fd))
 }
 
-// getdentsWhole is getdents(2) with signals blocked. The kernel ends a listing early for a pending one, and the runtime
-// sends SIGURG at any time.
+// getdentsWhole is getdents(2) with signals blocked. The kernel ends a listing early if a signal is pending, and the Go
+// runtime sends SIGURG at any time.
 func getdentsWhole(fd int, buf []byte) (int, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -13,7 +13,7 @@ import (
 
 const (
 	recordSize = 1024
-	readMost   = 8 // records
+	readMost   = 8 // the most records in one read
 	chunkSize  = 64 << 20
 )
 
@@ -26,12 +26,12 @@ type program struct {
 	rows    calls.Selection
 	file    *calls.File
 	random  *rand.Rand
-	marks   mark // the last one used
-	written int  // the record that it has written last
-	size    int  // the last one seen, near which it reads and writes
+	marks   mark // the last mark that this program has used
+	written int  // index of the record that it has written last
+	size    int  // the last size seen, in records; it reads and writes near there
 
-	since int64  // when its present call began
-	row   string // of that call
+	since int64  // start of the current call, in ns since the history began
+	row   string // name of the current call's row
 	calls []call
 }
 
@@ -42,7 +42,7 @@ func (p *program) run() error {
 	}
 	for range callsEach {
 		if p.random.IntN(3) == 0 {
-			time.Sleep(time.Duration(p.random.IntN(3000)) * time.Microsecond) // another mount takes a turn
+			time.Sleep(time.Duration(p.random.IntN(3000)) * time.Microsecond) // lets another mount take its turn
 		}
 		step := names[p.random.IntN(len(names))]
 		if r := p.rows.Draw(p.random, effects...); r != nil && (!p.Names || p.random.IntN(2) == 0) {
@@ -55,7 +55,8 @@ func (p *program) run() error {
 	return nil
 }
 
-// lookAtAll finds what has stayed wrong in the caches of a mount. It asks for the size last, which would mend them.
+// lookAtAll reads all records and names, to find stale entries in a mount's caches. It asks for the size last, because
+// that would refresh the caches.
 func (p *program) lookAtAll() error {
 	for at := 0; at <= p.size+readMost; at++ {
 		if err := p.read(calls.Common(calls.Read), at, 1); err != nil {
@@ -75,22 +76,22 @@ func (p *program) do(step func() error) error {
 	return step()
 }
 
-// doRow begins a call on the file.
+// doRow notes the start time, and makes the call of row r on the file.
 func (p *program) doRow(r *calls.Row, a calls.Args) (calls.Result, error) {
 	p.row, p.since = r.Name, int64(time.Since(p.begun))
 	return p.file.Do(r, a)
 }
 
-// note ends a call.
+// note adds c to the program's calls, with the start time of the current call and the present time as its end.
 func (p *program) note(c call) {
 	c.row, c.mount, c.released, c.begun, c.end = p.row, p.mount, p.Released, p.since, int64(time.Since(p.begun))
 	p.calls = append(p.calls, c)
 }
 
-// near is a record near the end of the file.
+// near returns the index of a random record near the end of the file.
 func (p *program) near() int { return max(p.size+2-p.random.IntN(7), 0) }
 
-// target is the record for a change.
+// target returns the index of the record to change next.
 func (p *program) target() int {
 	if !p.Growing {
 		return p.near()
@@ -149,7 +150,7 @@ func (p *program) call(r *calls.Row) error {
 	return p.change(r)
 }
 
-// change makes a call without data.
+// change makes and records a call that takes no data, such as truncate or fallocate.
 func (p *program) change(r *calls.Row) error {
 	c := call{kind: kind(r.Effect), at: p.target()}
 	if r.Effect == calls.Empty {
@@ -162,7 +163,7 @@ func (p *program) change(r *calls.Row) error {
 	return err
 }
 
-// append gives each half of a call a record.
+// append appends one record, or two if the row has the trait calls.Halves.
 func (p *program) append(r *calls.Row) error {
 	data := p.nextRecord()
 	first := p.marks
@@ -177,7 +178,8 @@ func (p *program) append(r *calls.Row) error {
 	return err
 }
 
-// write writes a record, one for each half of the call, or all of a page, which the kernel then keeps.
+// write writes one record, two if the row has the trait calls.Halves, or sometimes a whole page, which the kernel then
+// keeps in its cache.
 func (p *program) write(r *calls.Row) error {
 	const page = 4096 / recordSize
 	at, parts, each := p.target(), 1, 1
@@ -188,7 +190,7 @@ func (p *program) write(r *calls.Row) error {
 	}
 	data := bytes.Repeat(p.nextRecord(), parts*each)
 	got, err := p.doRow(r, calls.Args{Off: p.offset(at), N: int64(len(data)), Data: data})
-	for i := 0; i < parts && got.N > 0; i++ { // a store behind the end is left out
+	for i := 0; i < parts && got.N > 0; i++ { // a store beyond the end of the file writes nothing
 		p.note(call{kind: write, at: at + i, more: each - 1, mark: p.marks})
 	}
 	p.written = at
@@ -198,7 +200,7 @@ func (p *program) write(r *calls.Row) error {
 func (p *program) read(r *calls.Row, at, records int) error {
 	stores := p.storing.Load()
 	got, err := p.doRow(r, calls.Args{Off: p.offset(at), N: int64(records) * recordSize})
-	refusable := p.Truncations && !p.alone // see the package comment
+	refusable := p.Truncations && !p.alone // then a read may fail with EINTR, and a mapping may fault
 	if refusable && !p.Exact && errors.Is(err, syscall.EINTR) {
 		return p.read(r, at, records)
 	}

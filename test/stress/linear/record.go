@@ -23,13 +23,14 @@ type Mount struct {
 	Dir     string
 	Setting string // for reports
 	calls.Limits
-	Released bool // it is of 0.4.0 or a later release
-	Exact    bool // it has the option direct_io
-	// Mortal is set for one that only writes beside the records of a Parallel file. It counts the writes that succeed.
+	Released bool // the mount runs a released version, 0.4.0 or later
+	Exact    bool // the mount has the option direct_io
+	// Mortal is set for a mount that may be killed. The mount then only writes outside the records of a Mix.Parallel
+	// file, and Mortal counts its successful writes.
 	Mortal *atomic.Int64
 }
 
-// Places has a path on each mount but a Mortal one.
+// Places returns the path of name on each mount, except those with Mortal set.
 func Places(mounts []Mount, name string) (list []calls.Mount) {
 	for i, m := range mounts {
 		if m.Mortal == nil {
@@ -39,29 +40,30 @@ func Places(mounts []Mount, name string) (list []calls.Mount) {
 	return list
 }
 
-// Mix says what a history has besides appends, writes, fallocate, reads, questions for the size and calls that fail.
+// Mix selects what a history has in addition to appends, writes, fallocate, reads, size queries and calls that fail.
 type Mix struct {
 	Truncations bool
-	// Names: half of the calls are on names, beside programs that list and sync their directory.
+	// Names makes half of the calls renames, lookups and listings, while other programs list and sync the directory.
 	Names bool
-	// Growing: many calls are fallocate, and each of those and each write is behind all before it.
+	// Growing makes many calls fallocate, and places each fallocate and write beyond all earlier ones.
 	Growing bool
-	// Rights is calls.Permit or calls.Own for changes of that kind, while another user opens the file.
+	// Rights, if calls.Permit or calls.Own, adds changes of permissions or owner, and opens by another user.
 	Rights calls.Effect
-	// Limit gives a directory the quota that some rows exceed; nil: those are left out.
+	// Limit sets the quota on a directory that rows with calls.Quota exceed. If it is nil, those rows are left out.
 	Limit func(dir string) error
-	// Parallel: most calls are writes, on both sides of the end of a chunk, so that the mounts share W.
+	// Parallel makes most calls writes on both sides of a chunk boundary, so that the mounts share the capability W.
 	Parallel bool
-	// Make makes a Parallel file with Base bytes; nil: they are a hole.
+	// Make creates the file for Parallel, with a length of Base. If it is nil, those bytes are a hole.
 	Make func(path string) error
 }
 
-// Rows selects the rows that histories can have. Copies within a file, locks and replacements are left to test/stress/torment.
+// Rows selects the rows that histories can have. Copies within a file, locks and replacements are left to
+// test/stress/torment.
 func Rows(s calls.Selection) calls.Selection {
 	return s.Of(append(Mix{Truncations: true, Rights: calls.Permit}.effects(), calls.Own)...)
 }
 
-// effects has each as often as it is to be drawn.
+// effects lists the effects to draw from. An effect is repeated to make it more likely.
 func (m Mix) effects() []calls.Effect {
 	list := slices.Repeat([]calls.Effect{calls.Append, calls.Write, calls.Read, calls.Read, calls.Stat, calls.SeekEnd}, 3)
 	list = append(list, calls.Load, calls.Store, calls.Allocate, calls.Punch, calls.Zero, calls.Keep, calls.Fail)
@@ -83,7 +85,7 @@ func (m Mix) effects() []calls.Effect {
 	return list
 }
 
-// suitsRelease reports whether 0.4.0 gets a row right beside other mounts.
+// suitsRelease reports whether a mount of 0.4.0 handles the row correctly while other mounts use the file.
 func suitsRelease(r *calls.Row) bool {
 	return slices.Contains([]string{
 		"read/pread/O_RDWR", "read/pread/O_DIRECT", "read/pread/reopened", "write/pwrite/O_RDWR", "write/pwrite/O_DIRECT",
@@ -102,7 +104,8 @@ func (m Mix) base() int64 {
 	return 0
 }
 
-// callsEach keeps a history short, and its marks, up to two for a call, within a byte.
+// callsEach is the number of calls of each program. It keeps a history short, and its marks, up to two for a call,
+// within a byte.
 const callsEach = 14
 
 // scene is what the programs of a history share.
@@ -110,14 +113,15 @@ type scene struct {
 	Mix
 	alone bool // there is one mount
 	begun time.Time
-	files map[uint64]mark // those that are renamed, by inode
+	files map[uint64]mark // the marks of the files that are renamed, by inode number
 
-	changing sync.RWMutex // keeps other changes from a store, since a mapping is written in whole pages
+	changing sync.RWMutex // excludes other changes during a store, since a mapping is written in whole pages
 	storing  atomic.Int64 // odd during a store
 	reached  atomic.Int64 // the last record of a Growing file
 }
 
-// Record makes a directory, and runs two programs in it on each mount. The first mount must be writable.
+// Record creates the directory name, runs up to two programs in it on each mount, and returns the history of their
+// calls. The first mount must be writable.
 func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uint64) (History, error) {
 	s := &scene{Mix: mix, alone: len(mounts) == 1, begun: time.Now(), files: map[uint64]mark{}}
 	start, err := s.prepare(filepath.Join(mounts[0].Dir, name))
@@ -145,7 +149,8 @@ func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uin
 			if m.Released {
 				p.rows = rows.Where(suitsRelease)
 			}
-			if p.rows = p.rows.For(m.Limits); m.Hidden && s.Truncations { // its rollback may extend the file: see known faults
+			// With hidden callers, a write from a bad buffer can undo a truncation (docs/reference/known-faults.md).
+			if p.rows = p.rows.For(m.Limits); m.Hidden && s.Truncations {
 				p.rows = p.rows.Without(calls.BadBuffer)
 			}
 			p.file = p.rows.File(filepath.Join(p.dir, "file"))

@@ -11,13 +11,14 @@ type operation struct {
 	from, until int64
 }
 
-// search looks for an order of operations, depth first. It branches only on changes, and gives an order up as soon as that
-// destroys a record that a read has yet to find. A general checker can do neither, and leaves many histories undecided.
+// search looks for a valid order of operations, depth first. It branches only on changes, and abandons an order as soon
+// as a change destroys a record that a read has yet to find. A general checker can do neither, and leaves many
+// histories undecided.
 type search struct {
 	ops     []operation
-	limit   int // of visited
+	limit   int // the most positions to visit
 	visited map[position]bool
-	longest []int // of the orders so far
+	longest []int // the longest valid order found so far, as indexes into ops
 }
 
 // position is a state, with a byte for each operation that says whether it has taken effect.
@@ -26,9 +27,9 @@ type position struct {
 	done string
 }
 
-// completes reports whether an order can be continued to the end. It may change done.
+// completes reports whether the partial order can be extended to a valid order of all operations. It may change done.
 func (s *search) completes(now state, done []byte, order []int) bool {
-	for before := -1; before < len(order); { // an observation that fits now loses nothing by being next
+	for before := -1; before < len(order); { // a call that changes nothing and fits now can safely come next
 		before = len(order)
 		for _, i := range s.candidates(done) {
 			if s.ops[i].kind.changes() {
@@ -63,7 +64,7 @@ func (s *search) completes(now state, done []byte, order []int) bool {
 
 func (s *search) exhausted() bool { return len(s.visited) >= s.limit }
 
-// candidates lists the operations that need not wait for another.
+// candidates lists the operations that may come next: those not done that began before every other such one had ended.
 func (s *search) candidates(done []byte) (list []int) {
 	first := int64(math.MaxInt64)
 	for i := range s.ops {

@@ -15,10 +15,10 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// bystanders use an open directory, and change nothing.
+// bystanders are the operations that Beside runs in the background. Each lists or syncs an open directory.
 var bystanders = []func(dir *os.File) error{list, list, listLong, (*os.File).Sync, (*os.File).Sync, syncAll}
 
-// Beside has up to two programs on each mount list or sync a directory, again and again until stop.
+// Beside starts up to two goroutines for each mount, which list or sync the directory repeatedly until stop is called.
 func Beside(dirs []calls.Mount, random *rand.Rand) (stop func() error) {
 	var all, begun sync.WaitGroup
 	var over atomic.Bool
@@ -58,7 +58,7 @@ func list(dir *os.File) error {
 	return err
 }
 
-// listLong is ls -l.
+// listLong lists a directory and calls lstat on each entry, as ls -l does.
 func listLong(dir *os.File) error {
 	names, err := dir.Readdirnames(0)
 	for _, name := range names {
@@ -69,7 +69,8 @@ func listLong(dir *os.File) error {
 	return err
 }
 
-// syncAll is sync -f. The kernel reports once that a crashed worker has lost pages of any file.
+// syncAll calls syncfs, as sync -f does. It retries after EIO: the kernel reports once that a crashed worker has lost
+// pages of any file.
 func syncAll(dir *os.File) error {
 	err := unix.Syncfs(int(dir.Fd()))
 	if err == unix.EIO {

@@ -7,31 +7,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shape is what the name that changes is to the path of the calls.
+// shape says which component of the tested path is the name that changes.
 type shape int
 
 const (
 	plain     shape = iota // the file itself
 	directory              // the directory that has the file
-	symlink                // a link to that
+	symlink                // a symbolic link to the file's directory
 )
 
-// The siblings of a name have these endings.
+// Suffixes of the helper names beside the name that changes.
 const (
-	spare = ".new"  // is ready to take its place
-	aside = ".away" // is free
-	kept  = ".old"  // is a further link of the old file
-	side  = ".side" // is for the calls
+	spare = ".new"  // the new file, directory or link that will take the name
+	aside = ".away" // an unused name, the target of renameAway
+	kept  = ".old"  // a second hard link to the old file
+	side  = ".side" // the target of the probes "link" and "rename"
 )
 
-// inner is the file below a leading name.
+// inner is appended to a directory's or symbolic link's name to give the path of the tested file.
 const inner = "/file"
 
 // change is a way to change a name.
 type change struct {
 	name          string
 	shape         shape
-	before, after bool // the path leads to the old file, and then to the new one
+	before, after bool // whether the path leads to a file before the change (the old one), and after it (the new one)
 	do            func(name string) error
 }
 

@@ -28,14 +28,14 @@ type Workload struct {
 	counts map[string]int
 }
 
-// Round makes a directory that has one of the paths on each mount, tests it, and removes it. It returns the number of
-// calls. One of the mounts must be writable.
+// Round creates a directory, tests changes of names in it, and removes it. dirs has its path on each mount, of which
+// one must be writable. Round returns the number of calls.
 func (w *Workload) Round(dirs []calls.Mount, seed uint64) (n int, err error) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	changer := calls.Writer(dirs, random)
 	trials := make([]*trial, 1+random.IntN(4))
 	err = os.Mkdir(dirs[changer].Path, 0o755)
-	for i := range []int{0, 0, 0, 0, 0, 30, 30, 200}[random.IntN(8)] { // a listing takes longer
+	for i := range []int{0, 0, 0, 0, 0, 30, 30, 200}[random.IntN(8)] { // extra files make a listing take longer
 		err = errors.Join(err, os.WriteFile(filepath.Join(dirs[changer].Path, fmt.Sprint("other", i)), nil, 0o644))
 	}
 	for i := range trials {

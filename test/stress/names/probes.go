@@ -14,10 +14,10 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// file is what can be seen of one.
+// file is the observable state of a file.
 type file struct {
 	data                       string
-	executable, dated, labeled bool // by chmod, utimes and setxattr
+	executable, dated, labeled bool // whether chmod, utimes and setxattr have changed the file
 }
 
 func (f *file) put(data string) { f.data, f.dated = data, false }
@@ -25,34 +25,34 @@ func (f *file) put(data string) { f.data, f.dated = data, false }
 const (
 	oldData, newData = "old", "the new"
 	label            = "user.names"
-	longAgo          = 1e9 // seconds
+	longAgo          = 1e9 // the mtime that the probe "utimes" sets, in Unix seconds
 )
 
-// model is what a path and the side name lead to; nil: nothing.
+// model has the files expected at the tested path and at the name with the suffix side; nil means none.
 type model struct {
 	at, side *file
 	orphan   bool // the directory of the path does not exist
 }
 
-// paths are those of a model on one mount.
+// paths are the tested path and the name with the suffix side, on one mount.
 type paths struct{ at, side string }
 
-// needs is what a call wants to find at its path.
+// needs says whether a call requires its path to exist.
 type needs int
 
 const (
-	existing needs = iota // else ENOENT
-	either                // it makes a file if there is none
-	absent                // else EEXIST
+	existing needs = iota // the call fails with ENOENT if there is no file
+	either                // the call creates a file if there is none
+	absent                // the call fails with EEXIST if there is a file
 )
 
-// probe is a call with a path.
+// probe is a system call by path that is made after a name has changed, to check which file it reaches.
 type probe struct {
 	name  string
 	needs needs
-	// do makes it, and compares what it shows with the file that it should find, if there is one.
+	// do makes the call, and compares what the call returns about the file with want.
 	do func(p paths, want *file) error
-	// effect is what it then does; nil: it only looks.
+	// effect applies a successful call to the model. It is nil for a call that works on a read-only mount.
 	effect func(m *model)
 }
 
@@ -81,13 +81,13 @@ var probes = []probe{
 	{"link", existing, linkAside, func(m *model) { m.side = m.at }},
 	{"unlink", existing, func(p paths, _ *file) error { return unix.Unlink(p.at) }, func(m *model) { m.at = nil }},
 	{"rename", existing, func(p paths, _ *file) error { return unix.Rename(p.at, p.side) }, func(m *model) {
-		if m.at != m.side { // else it does nothing
+		if m.at != m.side { // a rename between two links to one file does nothing
 			m.at, m.side = nil, m.at
 		}
 	}},
 }
 
-// follow applies a call, and returns how it must fail.
+// follow applies the call p to the model, and returns the error that the real call must give, or nil.
 func (m *model) follow(p *probe) error {
 	switch {
 	case m.orphan, m.at == nil && p.needs == existing:
@@ -161,15 +161,16 @@ func listed(p paths, _ *file) error {
 	return err
 }
 
-// linkAside gives the file the side name, which another one may have had.
+// linkAside hard-links the file to p.side, replacing any file of that name.
 func linkAside(p paths, _ *file) error {
 	if err := unix.Link(p.at, p.side+spare); err != nil {
 		return err
 	}
-	return cmp.Or(renameOver(p.side), os.RemoveAll(p.side+spare)) // it stays if both are one file
+	// The rename leaves its source in place if both names link to the same file.
+	return cmp.Or(renameOver(p.side), os.RemoveAll(p.side+spare))
 }
 
-// look returns all that can be seen at a path; nil: nothing is there.
+// look returns the observable state of the file at path, or nil if there is none.
 func look(path string) (*file, error) {
 	f := new(file)
 	err := opened(path, unix.O_RDONLY, func(fd int) (err error) {

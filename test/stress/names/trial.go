@@ -16,7 +16,7 @@ type trial struct {
 	dirs       []calls.Mount
 	changer    int
 	change     change
-	name, path string // in the directory
+	name, path string // the name that changes, and the tested file's path; both relative to dirs
 	keepsOld   bool   // the old file has a further name, so that it outlives the change
 	random     *rand.Rand
 
@@ -36,7 +36,7 @@ func newTrial(dirs []calls.Mount, changer int, name string, random *rand.Rand) *
 
 func (t *trial) on(mount int, name string) string { return filepath.Join(t.dirs[mount].Path, name) }
 
-// prepare makes the spare, and what the name has before its change.
+// prepare creates the new file under the spare name, and the old file if the change needs one.
 func (t *trial) prepare() error {
 	name := t.on(t.changer, t.name)
 	err := t.make(name+spare, newData)
@@ -60,7 +60,7 @@ func (t *trial) make(name, data string) (err error) {
 	return errors.Join(err, os.WriteFile(name, []byte(data), 0o644))
 }
 
-// warm has each kernel cache the name, or that it does not exist.
+// warm makes the kernel of each mount cache the name, or its absence.
 func (t *trial) warm() (err error) {
 	for on := range t.dirs {
 		err = errors.Join(err, t.compare(on, t.path, t.at))
@@ -76,7 +76,8 @@ func (t *trial) run() error {
 		t.at = &file{data: newData}
 	}
 	for _, on := range t.random.Perm(len(t.dirs)) {
-		if on == t.changer && len(t.dirs) > 1 && t.random.IntN(4) > 0 { // the others would have time to learn of it
+		// Mostly skip the mount that made the change: its call would give the others time to learn of the change.
+		if on == t.changer && len(t.dirs) > 1 && t.random.IntN(4) > 0 {
 			continue
 		}
 		if err := t.probe(on); err != nil {
@@ -108,7 +109,7 @@ func (t *trial) note(on int, what string, err error) error {
 	return err
 }
 
-// check looks whether the calls have changed the new file, and only that.
+// check verifies on each mount that the calls have changed the new file, and not the old one.
 func (t *trial) check() error {
 	for on := range t.dirs {
 		err := errors.Join(t.compare(on, t.path, t.at), t.compare(on, t.name+side, t.side))

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// fakeParts is read by make in place of the Makefile. A part notes that it has run, and then runs $on_NAME.
+// fakeParts is a GNUmakefile that replaces the soak's parts. Each part logs its name, and then runs $on_NAME.
 const fakeParts = `include Makefile
 SOAK := a mutate b
 LONGER := c
@@ -92,7 +92,7 @@ func TestResumes(t *testing.T) {
 	r.passes("git worktree add .git/other HEAD~ && make -C .git/other soak-status", "", "c passed 0 "+first)
 }
 
-// TestInterrupt has a part that exits with status 0 on the signal.
+// TestInterrupt checks that an interrupted part is run again, even if it exits with status 0 on the signal.
 func TestInterrupt(t *testing.T) {
 	for _, signal := range []string{"INT", "TERM", "KILL"} {
 		t.Run(signal, func(t *testing.T) {

@@ -19,62 +19,63 @@ import (
 	"github.com/varvefs/varve/test/stress/torment/model"
 )
 
-// arena is where files are tested: one mount, or several of the same file system.
+// arena is the state of a torment run: the mounts of one file system, the files under test, and the faults so far.
 type arena struct {
-	// With -full.
+	// These fields are used only with -full.
 	ballast  *ballast
-	beside   *mount // of the ballast
+	beside   *mount // the ballast's own mount, which no fault hits
 	nextLoss time.Time
 
-	// With the faults "ssd" and "power".
+	// These fields are used only with the faults "ssd" and "power".
 	ssds         []*ssdMount
 	devices      bool // the SSDs are whole devices
 	deviceSize   int64
 	mishaps      []string
-	powerCuts    int   // after which a mishap has come
-	syncedWrites int64 // that were checked after those
+	powerCuts    int   // how often the fault "power" has struck
+	syncedWrites int64 // synced writes that were verified after power cuts
 
 	mounts   []*mount
-	readers  int // the last of them, which are read-only
+	readers  int // how many mounts are read-only; they come last in mounts
 	settings *dealer
 	paths    names.Workload
 	only     []model.Op
 	rows     calls.Selection
 	long     bool      // files are long enough to be erasure-coded
-	log      io.Writer // of reports
+	log      io.Writer // receives the reports
 
 	disabler disabler
-	daemons  map[string]int // how many its own cluster has of each role
-	voters   int            // masters and metaloggers
+	daemons  map[string]int // number of daemons of each role in torment's own cluster
+	voters   int            // number of masters and metaloggers
 
 	names sync.RWMutex // held for reading by steps that the death of a mount must not cut off; taken before gate
-	gate  sync.RWMutex // held for reading by each step, for writing by who takes a mount away
+	gate  sync.RWMutex // held for reading by each step, and for writing by faults that pause all steps
 	mu    sync.Mutex   // guards what follows
 	files map[*file]bool
 	found int
-	kills []kill // of daemons
+	kills []kill // the daemons killed so far
 
-	hung    atomic.Bool            // a step does not end
-	overdue atomic.Pointer[string] // the shared file that does not
+	hung    atomic.Bool            // a hang has been reported
+	overdue atomic.Pointer[string] // describes the shared file whose test has exceeded its deadline
 
 	sharedFiles, sharedCalls atomic.Int64
 	doneFiles, doneSteps     atomic.Int64
-	slowest                  atomic.Int64 // nanoseconds of a step
-	sharedChunks             atomic.Int64 // that mounts have acquired from masters that were counted
+	slowest                  atomic.Int64 // duration of the slowest step, in nanoseconds
+	sharedChunks             atomic.Int64 // acquire_chunk requests, summed by countShared
 }
 
-// kill is the death of a daemon, of which the files' steps must notice nothing.
+// kill records when a daemon was killed, for reports. The calls on the test files must not notice such a kill.
 type kill struct {
 	at   time.Time
 	role string
 }
 
 const (
-	enough  = 20              // differences end a run
-	longest = 3 * time.Minute // of a step, whatever else the machine does
+	enough  = 20              // a run ends after this many differences
+	longest = 3 * time.Minute // a step that takes longer counts as hung, even on a busy machine
 )
 
-// run tests files, some at a time, until the time is over or enough was found. Their seeds begin with seed.
+// run tests atOnce files at a time, until ctx ends or too many differences were found. The files get consecutive seeds,
+// beginning with seed.
 func (a *arena) run(ctx context.Context, seed uint64, atOnce int) {
 	var next atomic.Uint64
 	next.Store(seed)
@@ -98,7 +99,7 @@ func (a *arena) differences() int {
 	return a.found
 }
 
-// test tests one file.
+// test creates a file, runs the steps that the seed gives, and reports any failure.
 func (a *arena) test(ctx context.Context, seed uint64) {
 	f, err := a.newFile(seed)
 	for err == nil && !f.plan.Over() && ctx.Err() == nil {
@@ -115,7 +116,7 @@ func (a *arena) test(ctx context.Context, seed uint64) {
 	a.doneSteps.Add(int64(len(f.made)))
 }
 
-// tell reports what was found.
+// tell logs the report of a failure, and counts it.
 func (a *arena) tell(report string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -123,7 +124,7 @@ func (a *arena) tell(report string) {
 	fmt.Fprintln(a.log, report)
 }
 
-// leave takes a file out of the arena, and what is left of it after an error.
+// leave unregisters a file from the arena. If its test has failed with err, it also removes the file.
 func (a *arena) leave(f *file, err error) {
 	a.names.RLock()
 	defer a.names.RUnlock()
@@ -137,7 +138,7 @@ func (a *arena) leave(f *file, err error) {
 	}
 }
 
-// each calls do for every file; the gate is locked.
+// each calls do for all files in parallel, and stores errors in file.failure. The caller must have locked a.gate.
 func (a *arena) each(do func(f *file) error) {
 	a.mu.Lock()
 	files := slices.Collect(maps.Keys(a.files))
@@ -155,7 +156,7 @@ func (a *arena) each(do func(f *file) error) {
 
 const allFaults = "host,mount,worker,remount,reload,snapshot,master,chunkd,chunkd,chunkd,chunkd"
 
-// disturb kills processes, reloads mounts and mounts anew, until the time is over.
+// disturb injects a random one of the faults every few seconds, until ctx ends.
 func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string, rnd *rand.Rand) error {
 	for {
 		select {
@@ -166,7 +167,7 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 		var err error
 		on := rnd.IntN(len(a.mounts))
 		switch fault := faults[rnd.IntN(len(faults))]; fault {
-		case "host", "none": // see loseHosts
+		case "host", "none": // loseHosts runs the fault "host" in its own goroutine
 		case "mount":
 			err = a.killMount(on, (*mount).kill)
 		case "worker":
@@ -197,7 +198,7 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 	}
 }
 
-// killDaemon kills one with the role, if all are there, while the files' steps go on.
+// killDaemon kills a random daemon of the role, unless one is already down. The files' steps go on meanwhile.
 func (a *arena) killDaemon(c *testbed.Cluster, role string, rnd *rand.Rand) error {
 	a.mu.Lock()
 	a.kills = append(a.kills, kill{time.Now(), role})
@@ -217,7 +218,7 @@ func (a *arena) killDaemon(c *testbed.Cluster, role string, rnd *rand.Rand) erro
 
 // killLeader kills the leading master of several, if one answers.
 func (a *arena) killLeader(c *testbed.Cluster) error {
-	s, _ := c.Status(nil) // else it lists none
+	s, _ := c.Status(nil) // after an error the status lists no masters
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, m := range s.Masters {
@@ -237,7 +238,7 @@ func (a *arena) killMount(on int, kill func(*mount) error) error {
 	defer a.names.Unlock()
 	locked := make(chan struct{})
 	go func() {
-		a.gate.Lock() // no step begins any more; those in work are cut off, or wait until the mount is there again
+		a.gate.Lock() // no new step begins; running ones are cut off, or wait until the mount is back
 		close(locked)
 	}()
 	m := a.mounts[on]
@@ -264,7 +265,7 @@ func (a *arena) remount(on int) error {
 	defer a.gate.Unlock()
 	a.each(func(f *file) error { return f.on[on].close() })
 	m := a.mounts[on]
-	if on < a.writers() { // not after a kill: the next process must find the intent log
+	if on < a.writers() { // the setting changes only here: after a kill, the next process must find the intent log
 		m.setting.Store(a.settings.next())
 	}
 	if err := m.again(); err != nil {
@@ -281,8 +282,9 @@ func (a *arena) remount(on int) error {
 	return nil
 }
 
-// watch waits for the end of something. When a step does not end, it tells of that and frees the cluster's mounts,
-// since not only this program may wait for them but all of the host. Other mounts somebody else must free.
+// watch returns the next result from ends. If a step hangs meanwhile, it reports that and aborts the cluster's mounts,
+// since they may block any process on the host. It cannot abort mounts that torment did not start, and then returns
+// errHangs.
 func (a *arena) watch(ends <-chan error) error {
 	for {
 		select {
@@ -304,7 +306,7 @@ func (a *arena) watch(ends <-chan error) error {
 	}
 }
 
-// stuck returns what describes a hang, or nil.
+// stuck returns a function that formats the report of a hung step, or nil if no step hangs.
 func (a *arena) stuck() func(error) string {
 	if what := a.overdue.Load(); what != nil {
 		return func(err error) string { return fmt.Sprint(*what, ": ", err) }

@@ -17,10 +17,10 @@ const sideSuffix = ".side"
 // handles are the open descriptors of one file on one mount. They are opened when first used.
 type handles struct {
 	*calls.File
-	dir *os.File // between two steps model.List
+	dir *os.File // the file's directory, open from one model.List step to the next
 }
 
-// close closes all. What comes of it counts only while the mount lives.
+// close closes all descriptors. Its error is meaningful only if the mount has not been killed.
 func (h *handles) close() error { return errors.Join(h.Close(), h.closeDir()) }
 
 func (h *handles) closeDir() (err error) {
@@ -30,7 +30,7 @@ func (h *handles) closeDir() (err error) {
 	return err
 }
 
-// call makes a step by a row of the table.
+// call executes a step by its row of test/stress/calls, or by the usual row for its Op if it has none.
 func (h *handles) call(s model.Step) (calls.Result, error) {
 	row := s.Row
 	switch {
@@ -43,7 +43,7 @@ func (h *handles) call(s model.Step) (calls.Result, error) {
 	return h.Do(row, calls.Args{Off: s.Off, N: s.N, From: s.From, Data: s.Data, NoMsync: !s.Msync, On: true})
 }
 
-// read makes a step that reads and gives what it has read, which ends with the file.
+// read executes a step that reads, and returns the bytes. They are fewer than s.N at the end of the file.
 func (h *handles) read(s model.Step) ([]byte, error) {
 	n := s.N
 	if s.Via == model.Direct && s.Row == nil {
@@ -61,7 +61,7 @@ func (h *handles) syncfs() error {
 	return unix.Syncfs(fd)
 }
 
-// list makes a model.List.
+// list executes a model.List step: it opens the file's directory, or reads and closes it if it is already open.
 func (h *handles) list() (err error) {
 	if h.dir == nil {
 		h.dir, err = os.Open(filepath.Dir(h.Path))
@@ -71,7 +71,8 @@ func (h *handles) list() (err error) {
 	return errors.Join(err, h.closeDir())
 }
 
-// replace makes another file with the data and gives it this one's name; the old one, still open, must keep its bytes.
+// replace creates a new file with s.Data under this file's name. It then calls old, which checks that the replaced
+// file, still open, has kept its bytes.
 func (h *handles) replace(s model.Step, old func() error) error {
 	if _, err := h.Fd(); err != nil {
 		return err

@@ -26,8 +26,8 @@ import (
 // moment is how long a mount's process gets to end by itself.
 const moment = 10 * time.Second
 
-// ownCluster starts a 'varve up', which starts daemons again that were killed, and the mounts. For a class it has room
-// for ec(4,2) while a chunkserver is away, and codes what has rested for a moment.
+// ownCluster starts the mounts and a 'varve up', which restarts killed daemons. With -class there are enough
+// chunkservers for ec(4,2) while one is down, and chunks are erasure-coded after 10 ms without a write.
 func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 	class, limit, ha := o.class, "8GiB", strings.Contains(o.faults, "leader")
 	a.daemons = map[string]int{"chunkd": 3, "master": 1}
@@ -48,7 +48,7 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 		}
 	}
 	common := c.Env
-	c.Env = append(slices.Clone(common), a.disabler.env("up", 0, "starts")) // its masters inherit that
+	c.Env = append(slices.Clone(common), a.disabler.env("up", 0, "starts")) // the masters inherit this environment
 	if err := c.Up("--limit", limit, "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
 
 var acquiredChunks = regexp.MustCompile(`varve_master_op_seconds_count\{op="acquire_chunk"\} (\d+)`)
 
-// getFromMaster returns a page of the first master, or nothing if that does not answer.
+// getFromMaster fetches an HTTP page from the first master. It returns nil if the master does not answer.
 func getFromMaster(c *testbed.Cluster, path string) []byte {
 	var ports struct {
 		HTTP string `json:"http"`
@@ -84,11 +84,11 @@ func getFromMaster(c *testbed.Cluster, path string) []byte {
 		return nil
 	}
 	defer answer.Body.Close()
-	text, _ := io.ReadAll(answer.Body) // what has come will do
+	text, _ := io.ReadAll(answer.Body) // a partial body will do
 	return text
 }
 
-// countShared adds the chunks that mounts have acquired from the running master, if that answers.
+// countShared adds the first master's count of acquire_chunk requests to a.sharedChunks, if that master answers.
 func (a *arena) countShared(c *testbed.Cluster) {
 	if m := acquiredChunks.FindSubmatch(getFromMaster(c, "/metrics")); m != nil {
 		n, _ := strconv.ParseInt(string(m[1]), 10, 64)
@@ -96,7 +96,8 @@ func (a *arena) countShared(c *testbed.Cluster) {
 	}
 }
 
-// takeDown ends the cluster, by force what does not end, and removes its directory. After a failure the logs stay.
+// takeDown stops the mounts, by force if need be, and the cluster. It then compares the replicas and removes the
+// cluster's directory. After a failure the logs stay.
 func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 	mounts := a.mounts
 	if a.beside != nil {
@@ -128,13 +129,13 @@ func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 	return errors.Join(err, os.RemoveAll(c.Dir), fmt.Errorf("the logs of the cluster are in %s", dir))
 }
 
-// mount is a mount of the cluster, or a directory that somebody else has mounted.
+// mount is a mount of torment's own cluster, or a directory from the command line that is already mounted.
 type mount struct {
 	dir  string
-	args []string         // further ones of 'varve mount'
-	c    *testbed.Cluster // nil: somebody else's
+	args []string         // extra arguments of 'varve mount'
+	c    *testbed.Cluster // nil for a directory from the command line
 	*testbed.Mount
-	setting atomic.Pointer[testbed.Setting] // of its next start; it changes while the gate is locked
+	setting atomic.Pointer[testbed.Setting] // for the next start; changed only while arena.gate is locked
 	dealer  *dealer
 	dying   atomic.Bool // its process is being killed
 	crashes atomic.Int32
@@ -162,12 +163,12 @@ func (m *mount) start() error {
 }
 
 func (m *mount) end() error {
-	_ = m.Signal(syscall.SIGTERM) // it may have ended
+	_ = m.Signal(syscall.SIGTERM) // the process may have ended
 	return m.Wait(process.Patience)
 }
 
-// kill has its process die, and mounts again. A thread that had the kernel drop a page may keep the worker
-// until the mount is taken away by force: it waits for a request that nobody answers any more.
+// kill kills the mount's process, and mounts again. It unmounts by force, because the worker may not end otherwise: a
+// thread that is invalidating a page in the kernel can wait for a request that is never answered.
 func (m *mount) kill() error {
 	_ = m.Signal(syscall.SIGKILL)
 	err := m.Wait(process.Patience)
@@ -175,15 +176,16 @@ func (m *mount) kill() error {
 	return errors.Join(err, m.start())
 }
 
-// crash kills its worker, and waits for the next one.
+// crash kills the mount's worker, and waits until the next worker answers.
 func (m *mount) crash() error {
-	if m.crashes.Add(1)%4 == 0 { // else the parent may give up
+	if m.crashes.Add(1)%4 == 0 { // the parent may give up after many crashes in a short time
 		time.Sleep(4 * time.Second)
 	}
 	return errors.Join(m.KillChildren(), unix.Statfs(m.dir, new(unix.Statfs_t)))
 }
 
-// reload may be refused while the master is away. Programs must notice nothing either way.
+// reload replaces the mount's worker. It retries, since a reload may be refused while the master is unreachable.
+// Programs must notice nothing either way.
 func (m *mount) reload() error {
 	var refusal error
 	err := m.Await("reload "+m.dir, func() bool {
@@ -196,10 +198,11 @@ func (m *mount) reload() error {
 	return m.CheckMode()
 }
 
-// again unmounts and mounts. Where somebody has made a mount namespace since it was mounted, that has
-// a copy, which only the process itself can end.
+// again unmounts and mounts again. If the old process does not end by itself, it gets SIGTERM: a mount namespace
+// created since the mount has a copy of it, which only the process can end.
 func (m *mount) again() error {
-	err := m.Await("unmount "+m.dir, func() bool { return unix.Unmount(m.dir, 0) == nil }) // somebody may look at it
+	// Retry, since another process may be using the mount for a moment.
+	err := m.Await("unmount "+m.dir, func() bool { return unix.Unmount(m.dir, 0) == nil })
 	if err != nil {
 		return err
 	}
@@ -209,14 +212,14 @@ func (m *mount) again() error {
 	return errors.Join(err, m.start())
 }
 
-// free has the kernel give up a mount of the cluster: who waits for it gets an error. Its
-// process leaves in its log what each of its goroutines was waiting for.
+// free aborts a hung mount, so that calls waiting for it get an error. It first makes the worker dump its goroutines to
+// the log.
 func (m *mount) free() {
 	dumpWorkers(m.Process)
 	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH)
 }
 
-// dumpWorkers ends the worker of a mount with its goroutines in the log.
+// dumpWorkers sends SIGQUIT to a mount's worker, which logs its goroutines and ends.
 func dumpWorkers(parent *process.Process) {
 	for _, worker := range parent.Children() {
 		_ = syscall.Kill(worker, syscall.SIGQUIT)

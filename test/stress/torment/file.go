@@ -17,23 +17,23 @@ import (
 	"github.com/varvefs/varve/test/stress/torment/model"
 )
 
-// file is one file under test. Its goroutine makes the steps; while the arena's gate is locked,
-// whoever has locked it may use the file.
+// file is one file under test. Its own goroutine executes the steps. A goroutine that has locked arena.gate for writing
+// may use the file, too.
 type file struct {
 	a       *arena
 	seed    uint64
 	name    string
 	born    time.Time
-	began   atomic.Int64 // when the present step began, 0: there is none
+	began   atomic.Int64 // start of the current step in Unix nanoseconds; 0 between steps
 	plan    *model.Planner
 	history *model.History
 	rows    calls.Selection
 	random  *rand.Rand // draws rows
 	on      []*handles // by mount
-	made    []done     // all steps
-	failure error      // found while the gate was locked
-	over    bool       // it is removed
-	unsure  bool       // an append may have gone where a killed mount's changes had been
+	made    []done     // the steps so far, for reports
+	failure error      // an error that arena.each has found while the steps were paused
+	over    bool       // the file has been removed
+	unsure  bool       // an append may have landed at an offset that a killed mount's lost changes had used
 	warned  bool       // a step has failed on a mount that was being killed, and may have reported a loss
 }
 
@@ -66,13 +66,13 @@ func (a *arena) newFile(seed uint64) (*file, error) {
 	return f, errors.Join(createSynced(f.on[0].Path, nil), syncDir(a.mounts[0].dir))
 }
 
-// newHandles are good until the mount changes its setting.
+// newHandles returns the file's handles for mount on. They are valid until that mount changes its setting.
 func (f *file) newHandles(on int) *handles {
 	m := f.a.mounts[on]
 	return &handles{File: f.rows.For(m.limits()).File(filepath.Join(m.dir, f.name))}
 }
 
-// next makes one step.
+// next plans and executes the file's next step.
 func (f *file) next() error {
 	s := f.choose()
 	if s.Op == model.Pause {
@@ -96,7 +96,7 @@ func (f *file) next() error {
 		switch {
 		case f.losing(s.On):
 			f.unsure = f.unsure || s.Op == model.Append
-			if differs { // what the file holds now is seen when the mount is there again
+			if differs { // survive checks the file's contents once the killed mount is back
 				f.note("the other mount was killed meanwhile: " + err.Error())
 				return nil
 			}
@@ -110,7 +110,7 @@ func (f *file) next() error {
 	})
 }
 
-// losing says whether another mount than on is being killed, and changes of the file may go with it.
+// losing reports whether a mount other than on is being killed while it has unsynced changes of the file.
 func (f *file) losing(on int) bool {
 	for i, m := range f.a.mounts {
 		if i != on && m.dying.Load() && f.history.MayLose(i) {
@@ -130,20 +130,21 @@ func (f *file) choose() model.Step {
 	return s
 }
 
-// withRow draws a row that the mount can have in its present setting.
+// withRow draws a row of test/stress/calls for the step, among those that the mount's current setting allows.
 func (f *file) withRow(s model.Step) model.Step {
 	rows := f.rows
 	if s.Via == model.Direct {
 		rows = f.a.rows.Where(func(r *calls.Row) bool { return r.Has(calls.Direct) })
 	}
 	s.Row = rows.For(f.a.mounts[s.On].limits()).Draw(f.random, calls.Effect(s.Op))
-	if s.Row == nil && (s.Op == model.Store || s.Op == model.Load || s.Op == model.Fail || s.Op == model.ZeroRange) { // no later step depends on it
+	// Without a row these steps become a stat, which is safe because no later step depends on them.
+	if s.Row == nil && (s.Op == model.Store || s.Op == model.Load || s.Op == model.Fail || s.Op == model.ZeroRange) {
 		return model.Step{Op: model.Stat, On: s.On}
 	}
 	return s
 }
 
-// timed lets the arena see for how long something runs.
+// timed runs do, and publishes its start and duration, so that the arena can detect hangs and report the slowest step.
 func (f *file) timed(do func() error) error {
 	f.began.Store(time.Now().UnixNano())
 	defer func() {
@@ -176,21 +177,21 @@ func (f *file) do(s model.Step) (err error) {
 			err = h.syncfs() // the kernel reports once that pages of any file could not be written
 		}
 	case model.Store, model.Copy:
-		if err = f.stat(s.On); err == nil { // they need their bytes to exist
+		if err = f.stat(s.On); err == nil { // refresh the kernel's size first: these calls need their bytes to exist
 			_, err = h.call(s)
 		}
 	case model.Holes:
 		err = f.holes(s.On)
 	case model.Replace, model.Recreate:
 		err = h.replace(s, func() error { return f.wholeOpen(s.On, model.Plain) })
-		for _, other := range f.on { // they have the old file open
+		for _, other := range f.on { // all mounts may still have the old file open
 			err = errors.Join(err, other.close())
 		}
 	default:
 		_, err = h.call(s)
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) && s.Data == nil && f.a.mounts[s.On].c == nil {
-		return nil // not each file system has all modes
+		return nil // a foreign file system may lack some modes of fallocate
 	}
 	if err == nil {
 		f.history.Do(s)
@@ -256,7 +257,7 @@ func (f *file) holes(on int) error {
 	return nil
 }
 
-// settle has stores on another mount written, before a mount is asked for the file out of turn.
+// settle syncs another mount's unsynced stores into a mapping, so that an unplanned read on mount on sees them.
 func (f *file) settle(on int) error {
 	if loose := f.history.Loose(); loose >= 0 && loose != on {
 		return f.do(model.Step{Op: model.Fsync, On: loose})
@@ -264,7 +265,7 @@ func (f *file) settle(on int) error {
 	return nil
 }
 
-// whole compares all of the file on one mount.
+// whole compares the file's size and contents on one mount with the model. It skips a long leading hole.
 func (f *file) whole(on int, via model.Via) error {
 	if err := f.stat(on); err != nil {
 		return err
@@ -272,7 +273,7 @@ func (f *file) whole(on int, via model.Via) error {
 	return f.wholeOpen(on, via)
 }
 
-// wholeOpen does so for a file that may have no name any more.
+// wholeOpen compares the file's contents with the model through open descriptors only, so the file may be unlinked.
 func (f *file) wholeOpen(on int, via model.Via) error {
 	for _, s := range f.plan.Whole(f.history.Now().Size()) {
 		s.On, s.Via = on, via
@@ -284,7 +285,8 @@ func (f *file) wholeOpen(on int, via model.Via) error {
 	return nil
 }
 
-// every compares each byte, also where no step has written. It is one step of the report, however long the file.
+// every compares each byte of the file with the model, holes included. It is one step of the report, however long the
+// file.
 func (f *file) every(on int) error {
 	f.note(fmt.Sprintf("read all of the file on mount %d", on+1))
 	for _, s := range model.Every(f.history.Now().Size()) {
@@ -296,7 +298,7 @@ func (f *file) every(on int) error {
 	return nil
 }
 
-// finish compares the file everywhere and removes it.
+// finish compares the file with the model on all mounts, and removes it.
 func (f *file) finish() error {
 	f.a.names.RLock()
 	defer f.a.names.RUnlock()
@@ -337,8 +339,8 @@ func (f *file) remove() error {
 	return errors.Join(append(errs, unix.Unlink(f.on[0].Path))...)
 }
 
-// reportsLoss reports whether fsync of a new descriptor fails. The kernel reports lost pages once without asking the
-// worker, which reports a loss once, too. So the third fsync must succeed.
+// reportsLoss reports whether fsync on a new descriptor fails with EIO. The kernel reports lost pages once without
+// asking the worker, and the worker reports a loss once, too. So the third fsync must succeed.
 func (f *file) reportsLoss(on int) (bool, error) {
 	fd, err := calls.Open(f.on[on].Path, unix.O_RDONLY)
 	if err != nil {
@@ -352,8 +354,8 @@ func (f *file) reportsLoss(on int) (bool, error) {
 	}
 }
 
-// survive takes over what the file holds after the process of a mount was killed, if that can be. Unless a call has
-// reported a loss, nothing may be missing but the pages of mappings that went with the kernel's mount.
+// survive checks the file after the process of mount on was killed. If the contents are allowed, the model adopts them.
+// Unless a call has reported a loss, nothing may be missing but mapped pages that the kernel dropped at a remount.
 func (f *file) survive(on int, remounted bool) error {
 	unsure, excused := f.unsure, f.unsure || f.warned || remounted && f.history.Stored(on)
 	f.unsure, f.warned = false, false
@@ -398,5 +400,6 @@ func (f *file) survive(on int, remounted bool) error {
 		}
 	}
 	f.history.Adopt(on, found)
-	return f.do(model.Step{Op: model.Resize, On: on, Off: size}) // so that the seed goes on with the same steps
+	// Restore the planned size, so that the seed goes on with the same steps.
+	return f.do(model.Step{Op: model.Resize, On: on, Off: size})
 }

@@ -29,24 +29,24 @@ const (
 	ballastPause = 200 * time.Millisecond // after each file
 	firstLoss    = 20 * time.Second
 	lossEvery    = 4 * time.Minute
-	fullSlack    = 2 // per cent that snapshots and the files' steps may add
+	fullSlack    = 2 // percentage points by which snapshots and test files may exceed the target
 	roomPatience = 15 * time.Minute
 )
 
 // ballast is the files that fill the disks.
 type ballast struct {
 	dir   string
-	files []uint64 // their names, which are the seeds of their bytes
+	files []uint64 // the files' names, which are also the seeds of their contents
 	last  uint64
 	bytes int64
 	most  int64
 
-	percent int // of the disks that most is
+	percent int // how full the disks are when the ballast has reached most bytes
 
 	writing sync.Mutex // held while a file is written: no disk is lost then
 }
 
-// ballastFile is what a file has: 64 KiB to 32 MiB.
+// ballastFile returns the contents of the ballast file with that name: 64 KiB to 32 MiB of pseudo-random bytes.
 func ballastFile(name uint64) []byte {
 	r := rand.NewChaCha8([32]byte{byte(name), byte(name >> 8), byte(name >> 16), byte(name >> 24)})
 	data := make([]byte, int(math.Exp2(16+9*rand.New(r).Float64())))
@@ -66,7 +66,8 @@ func (a *arena) fillDisks(c *testbed.Cluster, percent int) error {
 	if _, err := c.Tool(nil, "trashtime", "set", "0", a.beside.dir); err != nil {
 		return err
 	}
-	if _, err := c.Tool(nil, "limits", "--repair-reserve", "off"); err != nil { // a lost disk is repaired at any percentage
+	// Without the reserve, a lost disk is repaired however full the other disks are.
+	if _, err := c.Tool(nil, "limits", "--repair-reserve", "off"); err != nil {
 		return err
 	}
 	b := &ballast{dir: filepath.Join(a.beside.dir, "ballast"), percent: percent}
@@ -103,7 +104,7 @@ func (b *ballast) add() error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// check reads the file at an index from the chunkservers, and returns its length.
+// check reads ballast file i from the chunkservers, verifies its contents, and returns its length.
 func (b *ballast) check(i int) (int, error) {
 	f, err := os.OpenFile(b.path(b.files[i]), os.O_RDONLY|syscall.O_DIRECT, 0)
 	if err != nil {
@@ -118,7 +119,7 @@ func (b *ballast) check(i int) (int, error) {
 	return len(want), err
 }
 
-// churn replaces files until the time is over.
+// churn verifies and removes random ballast files, and writes new ones, until ctx ends.
 func (b *ballast) churn(ctx context.Context, rnd *rand.Rand) error {
 	for ctx.Err() == nil {
 		for b.bytes >= b.most {
@@ -143,7 +144,8 @@ func (b *ballast) churn(ctx context.Context, rnd *rand.Rand) error {
 	return nil
 }
 
-// awaitRoom waits while the disks are fuller than they are to be: a snapshot keeps removed files until the next is taken.
+// awaitRoom waits while the disks are fuller than the target. A snapshot keeps removed files until the next one is
+// taken.
 func (b *ballast) awaitRoom(ctx context.Context) error {
 	for began := time.Now(); ctx.Err() == nil; time.Sleep(ballastPause) {
 		var st syscall.Statfs_t
@@ -161,7 +163,7 @@ func (b *ballast) awaitRoom(ctx context.Context) error {
 	return nil
 }
 
-// checkAll checks every file.
+// checkAll verifies the contents of all ballast files.
 func (b *ballast) checkAll() error {
 	for i := range b.files {
 		if _, err := b.check(i); err != nil {
@@ -171,9 +173,9 @@ func (b *ballast) checkAll() error {
 	return nil
 }
 
-// loseDisk puts an empty disk in the place of one, if that is due, and waits until the copies are made again. Then it
-// forgets the chunkserver that had no other disk, as 'varve status' asks. The files' steps pause until all chunks have
-// two copies before: else the disk could take an only one along.
+// loseDisk replaces a random disk by an empty one, if that is due, and waits for the repair. It then forgets the old
+// chunkserver, which had no other disk, as 'varve status' asks. Beforehand it pauses the files' steps until all chunks
+// have two replicas, so that the disk has no chunk's only replica.
 func (a *arena) loseDisk(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand) error {
 	if a.ballast == nil || time.Now().Before(a.nextLoss) {
 		return nil
@@ -216,8 +218,8 @@ func serves(s *wire.Status, id string) bool {
 	return slices.ContainsFunc(s.Servers, func(v wire.ServerStatus) bool { return v.ID == id && v.State == "up" })
 }
 
-// replaceDisk kills the chunkserver of a directory, which 'varve up' starts again with an empty one. It returns the ID
-// that it had.
+// replaceDisk empties the disk dir and kills its chunkserver, which 'varve up' restarts. It returns the chunkserver's
+// old ID, or "" if none serves that disk.
 func replaceDisk(c *testbed.Cluster, dir string) (id string, err error) {
 	s, err := c.Status(nil)
 	if err != nil {
@@ -231,7 +233,7 @@ func replaceDisk(c *testbed.Cluster, dir string) (id string, err error) {
 		}
 	}
 	for _, pid := range c.Processes("chunkd") {
-		args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // it may have ended
+		args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // the process may have ended
 		if id == "" || !slices.Contains(strings.Split(string(args), "\x00"), dir) {
 			continue
 		}

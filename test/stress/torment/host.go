@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// hostsDir is all that a host mounts, so that no other file waits for a dead one.
+// hostsDir is the only directory that the mounts of the fault "host" see, so that no other file waits for a dead mount.
 const hostsDir = "hosts"
 
 // replaced is a file that was synced, and then replaced without fsync.
@@ -26,8 +26,9 @@ type replaced struct {
 	old, new []byte
 }
 
-// loseHosts is the fault "host": a further mount replaces files, and dies together with its state. Each file must then
-// have its old bytes or its new ones. The check waits for the end of the session, so it runs beside the other faults.
+// loseHosts is the fault "host": an extra mount replaces files, and is killed and loses its local state. Each file must
+// then have its old bytes or its new ones. The check waits for the session to expire, so it runs in parallel with the
+// other faults.
 func (a *arena) loseHosts(ctx context.Context, c *testbed.Cluster, random *rand.Rand) error {
 	own := &testbed.Cluster{Program: c.Program, Dir: c.Dir} // only one goroutine may start the processes of c
 	for n := 0; ; n++ {
@@ -78,24 +79,24 @@ func (a *arena) replaceAll(top, dir string, files []replaced) error {
 	for _, f := range files {
 		_, failure := a.rows.File(filepath.Join(top, f.name)).Do(f.row, calls.Args{N: int64(len(f.new)), Data: f.new})
 		err = errors.Join(err, failure)
-		time.Sleep(10 * time.Millisecond) // so each file has another age at the death
+		time.Sleep(10 * time.Millisecond) // so that the replacements have different ages when the mount is killed
 	}
 	return err
 }
 
-// onHost uses a mount with a state of its own, ends it, and removes that state.
+// onHost starts a mount with its own state directory, and calls use. It then ends the mount and removes the state.
 func (a *arena) onHost(c *testbed.Cluster, name string, use func(m *mount) error) error {
 	m, err := a.newMount(c, name, testbed.Root)
 	if err != nil {
 		return err
 	}
-	state := m.dir + ".state" // it goes with Close
+	state := m.dir + ".state" // m.Close removes it
 	m.args = []string{"--state", state, "-o", "mfssubfolder=/" + hostsDir}
 	if err := m.start(); err != nil {
 		return errors.Join(err, m.Close())
 	}
 	defer time.AfterFunc(longest, m.free).Stop()
 	err = errors.Join(use(m), m.end())
-	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH) // if it was killed
+	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH) // in case use has killed the mount
 	return errors.Join(err, m.Close())
 }

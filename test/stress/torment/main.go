@@ -1,8 +1,8 @@
-// Torment looks for wrong bytes: it does to files whatever programs do to them, in a random order,
-// and compares all that it reads with a model. On a cluster of its own it also kills chunkservers
-// and the processes of mounts, and mounts anew. Its calls are rows of test/stress/calls. Some files get one call at a time, on
-// any mount; others get calls on all mounts at once (package shared), and so do names (package names). Its own mounts run
-// in the settings of test/rig/testbed.
+// Torment looks for wrong bytes: it does to files whatever programs do to them, in a random order, and compares all
+// that it reads with a model. On a cluster of its own it also kills chunkservers and the processes of mounts, and
+// mounts anew. Its calls are rows of test/stress/calls. Some files get one call at a time, on any mount; others get
+// calls on all mounts at once (package shared), and so do names (package names). Its own mounts run in the settings of
+// test/rig/testbed.
 //
 //	go run ./test/stress/torment [-for 2h] [-varve bin/varve]    # on a cluster of its own with four mounts
 //	go run ./test/stress/torment [-for 2h] DIR...                # in a directory, or several mounts of one file system
@@ -53,7 +53,7 @@ type options struct {
 	program string
 	state   string
 	log     string
-	dirs    []string // of somebody else's mounts
+	dirs    []string // existing mounts to test, from the command line
 
 	rows, skip, shared, mountOptions, disable, mishaps, settings string
 
@@ -178,8 +178,8 @@ func list(value string) []string {
 	return strings.FieldsFunc(value, func(r rune) bool { return r == ',' })
 }
 
-// selectRows leaves out what a local file system does not do right. It wants O_DIRECT aligned, does not keep its cache
-// coherent with it, and shows the traces of writes from bad buffers.
+// selectRows selects the rows that the flags ask for and the file system supports. A local file system needs O_DIRECT
+// aligned, does not keep its cache coherent with it, and shows traces of writes from bad buffers.
 func (o options) selectRows() (calls.Selection, error) {
 	rows, err := calls.Select(o.rows, o.skip)
 	if fs := new(unix.Statfs_t); len(o.dirs) > 0 && unix.Statfs(o.dirs[0], fs) == nil && fs.Type != unix.FUSE_SUPER_MAGIC {
@@ -188,7 +188,8 @@ func (o options) selectRows() (calls.Selection, error) {
 	if slices.Contains(list(o.mountOptions), "direct_io") {
 		rows = rows.ForDirectIO()
 	}
-	// While the servers are down, munmap of a file can hold the lock on the memory of this process, which has to start them.
+	// Power cuts exclude mappings: while the servers are down, munmap of a file can block with this process's memory
+	// lock held, and this process has to restart the servers.
 	if slices.Contains(list(o.faults), "power") {
 		rows = rows.Where(func(r *calls.Row) bool { return r.Effect != calls.Load && r.Effect != calls.Store })
 	}
@@ -236,7 +237,7 @@ func (a *arena) torment(ctx context.Context, c *testbed.Cluster, o options) erro
 func makeDir(dir string) (string, error) {
 	if dir == "" {
 		dir, err := os.MkdirTemp("/var/tmp", "varve-torment-")
-		return dir, errors.Join(err, os.Chmod(dir, 0o755)) // for a user's mount
+		return dir, errors.Join(err, os.Chmod(dir, 0o755)) // an unprivileged mount must be able to enter it
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return "", err
@@ -244,7 +245,7 @@ func makeDir(dir string) (string, error) {
 	return filepath.Abs(dir)
 }
 
-// progress says every minute how far it is.
+// progress logs a summary every minute, until ctx ends.
 func (a *arena) progress(ctx context.Context) {
 	for {
 		select {

@@ -19,29 +19,30 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// The fault "power": all servers die at once under synced writes, and each chunkserver meets the same mishap at its start.
-// When they serve, the power fails again and the mishap is undone. No device breaks, so nothing may be lost.
+// allMishaps lists the mishaps of the fault "power". All servers are killed at once during synced writes, and every
+// chunkserver restarts with the same mishap, such as a late SSD. Once they serve, the power fails again and the mishap
+// is undone. No device breaks, so nothing may be lost.
 
 const allMishaps = "late,renamed,swapped,slow,resized,disks,memory"
 
-// mishap is how one start of the chunkservers differs from the last.
+// mishap is a change that the chunkservers find when they start after a power cut, such as renamed SSDs.
 type mishap struct {
 	text  string
-	flags func(server string) []string // further ones; may be nil
+	flags func(server string) []string // extra flags for a chunkserver; may be nil
 	env   []string
-	disks int // that each server has besides its own
+	disks int // number of extra disks of each chunkserver
 
-	// start takes the place of the start of the servers, which it calls; it may be nil.
+	// start, if not nil, wraps the start of the servers, and must call servers.
 	start func(servers func() error) error
-	undo  func() error // before the next start; may be nil
+	undo  func() error // reverts the mishap before the next start; may be nil
 }
 
-// nextMishap makes the mishaps happen in turn, so that a short run has all.
+// nextMishap returns the mishaps in turn, so that even a short run has all of them.
 func (a *arena) nextMishap(c *testbed.Cluster, rnd *rand.Rand) (mishap, error) {
 	name := a.mishaps[a.powerCuts%len(a.mishaps)]
 	a.powerCuts++
 	root := 1 + rnd.IntN(6)
-	length := time.Duration(root*root) * time.Second // mostly short, but also beyond each time limit of a start
+	length := time.Duration(root*root) * time.Second // 1 to 36 s, to pass each timeout of a server's start
 	switch name {
 	case "late":
 		return mishap{text: fmt.Sprint("the SSDs are late by ", length), start: a.during(length, (*ssdMount).unmount, (*ssdMount).mount)}, nil
@@ -51,7 +52,7 @@ func (a *arena) nextMishap(c *testbed.Cluster, rnd *rand.Rand) (mishap, error) {
 	case "swapped":
 		next := func(server string) []string {
 			n := 0
-			_, _ = fmt.Sscanf(server, "chunkd%d", &n) // 'varve up' has named it
+			_, _ = fmt.Sscanf(server, "chunkd%d", &n) // 'varve up' names its chunkservers so
 			return []string{"--ssd", c.SSD(fmt.Sprint("chunkd", n%a.daemons["chunkd"]+1))}
 		}
 		return mishap{text: "the SSDs are swapped", flags: next}, nil
@@ -73,7 +74,7 @@ func (a *arena) nextMishap(c *testbed.Cluster, rnd *rand.Rand) (mishap, error) {
 	return mishap{}, fmt.Errorf("-mishaps has %q, which is not one of %s", name, allMishaps)
 }
 
-// during is a mishap.start that changes all SSDs before the servers start, and again after some time.
+// during returns a mishap.start that calls begin on all SSDs, starts the servers, and calls end after length.
 func (a *arena) during(length time.Duration, begin, end func(*ssdMount) error) func(func() error) error {
 	return func(servers func() error) error {
 		err := errors.Join(a.eachSSD(begin), servers())
@@ -82,7 +83,7 @@ func (a *arena) during(length time.Duration, begin, end func(*ssdMount) error) f
 	}
 }
 
-// renameSSDs gives the devices or mount points names with another ending.
+// renameSSDs changes the suffix of the SSDs' device names or mount points.
 func (a *arena) renameSSDs(c *testbed.Cluster, from, to string) (err error) {
 	for i := range a.daemons["chunkd"] {
 		path := c.SSD(fmt.Sprint("chunkd", i+1))
@@ -106,7 +107,7 @@ func (a *arena) resizeSSDs(rnd *rand.Rand) (m mishap) {
 		size = fmt.Sprint(mib, "MiB")
 		m.text = "ssd-size is " + size
 	case a.devices:
-		a.deviceSize += 8 << 20 // a device that has shrunk is not whole
+		a.deviceSize += 8 << 20 // only grow: a device that has shrunk has lost data
 		m.text = fmt.Sprintf("the devices have %d MiB", a.deviceSize>>20)
 		m.start = func(servers func() error) error { return errors.Join(a.makeDevices(), servers()) }
 	default:
@@ -122,7 +123,8 @@ func (a *arena) resizeSSDs(rnd *rand.Rand) (m mishap) {
 	return m
 }
 
-// moreDisks adds disks with the mark of a drain: they get logs, but no chunk that would go with them at the next start.
+// moreDisks returns a mishap that adds n disks to each chunkserver. They are marked for draining, so they get
+// write-ahead logs, but no chunks that would vanish with them at the next start.
 func moreDisks(c *testbed.Cluster, n int) mishap {
 	return mishap{text: fmt.Sprintf("the servers have %d disks", 1+n), disks: n, flags: func(server string) []string {
 		dirs := []string{filepath.Join(c.Dir, server)}
@@ -133,7 +135,8 @@ func moreDisks(c *testbed.Cluster, n int) mishap {
 	}}
 }
 
-// cutPower is the fault. The files' steps go on meanwhile.
+// cutPower injects the fault "power": it kills all servers twice, with a mishap in between, and checks that no synced
+// write is lost. The files' steps go on meanwhile.
 func (a *arena) cutPower(c *testbed.Cluster, rnd *rand.Rand) error {
 	m, err := a.nextMishap(c, rnd)
 	if err != nil {
@@ -163,7 +166,7 @@ func (a *arena) cutPower(c *testbed.Cluster, rnd *rand.Rand) error {
 		return errors.Join(fmt.Errorf("after the power cut, when %s: %w", m.text, err), c.CutPower(), restore())
 	}
 	if err = cut(restore, 1); err == nil {
-		err = load.check(a.mounts[(on+1)%len(a.mounts)].dir) // which has none of it in a cache
+		err = load.check(a.mounts[(on+1)%len(a.mounts)].dir) // another mount has none of the data cached
 	}
 	if err != nil {
 		return fmt.Errorf("after the second power cut, when it is no longer so that %s: %w", m.text, err)
@@ -172,7 +175,8 @@ func (a *arena) cutPower(c *testbed.Cluster, rnd *rand.Rand) error {
 	return forgetMissingDisks(c)
 }
 
-// forgetMissingDisks forgets those of moreDisks. They keep their logs, and replay them when they are added again.
+// forgetMissingDisks forgets the disks that moreDisks had added. They keep their logs, and replay them when they are
+// added again.
 func forgetMissingDisks(c *testbed.Cluster) error {
 	s, err := c.Status(nil)
 	for _, server := range s.Servers {
@@ -186,7 +190,7 @@ func forgetMissingDisks(c *testbed.Cluster) error {
 	return err
 }
 
-// prepare returns what starts the servers with a mishap.
+// prepare returns a function that starts the servers with the mishap m, after a power cut.
 func (a *arena) prepare(c *testbed.Cluster, m mishap) (start func() error, err error) {
 	var servers []testbed.Server
 	err = c.Await(time.Minute, "all servers run", func() bool {
@@ -204,7 +208,7 @@ func (a *arena) prepare(c *testbed.Cluster, m mishap) (start func() error, err e
 	return func() error { return m.start(plain) }, err
 }
 
-// cutUnder cuts the power when some more writes have been synced.
+// cutUnder cuts the power once load has synced a random number of further writes.
 func (a *arena) cutUnder(c *testbed.Cluster, load *syncers, rnd *rand.Rand) error {
 	enough := load.writes.Load() + int64(20+rnd.IntN(200))
 	err := process.Await(longest, "writes are synced", func() bool { return load.writes.Load() >= enough || load.stopped.Load() })
@@ -215,8 +219,8 @@ func (a *arena) cutUnder(c *testbed.Cluster, load *syncers, rnd *rand.Rand) erro
 	return errors.Join(err, c.CutPower())
 }
 
-// awaitWhole waits until so many disks serve, and no chunk is missing. No operator helps. It starts no program to ask:
-// see testbed.Cluster.Prepare.
+// awaitWhole waits until the given number of disks serve and no chunk is missing, without an operator's help. It asks
+// over HTTP, since starting a process could block: see testbed.Cluster.Prepare.
 func awaitWhole(c *testbed.Cluster, disks int) error {
 	var s wire.Status
 	err := process.Await(time.Minute, "all disks serve, and no file is missing", func() bool {
@@ -231,7 +235,7 @@ func awaitWhole(c *testbed.Cluster, disks int) error {
 
 // syncers append to files and overwrite them, with an fsync after each small write.
 type syncers struct {
-	writes  atomic.Int64 // that were synced
+	writes  atomic.Int64 // number of synced writes
 	stopped atomic.Bool  // by the caller, or by an error
 	done    sync.WaitGroup
 	files   [4]struct {
@@ -254,7 +258,7 @@ func startSyncers(dir string, seed uint64) *syncers {
 	return s
 }
 
-// write returns what the file must hold.
+// write writes to a new file and syncs it until s is stopped. It returns what the file must then hold.
 func (s *syncers) write(path string, rnd *rand.Rand) (data []byte, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
@@ -270,7 +274,7 @@ func (s *syncers) write(path string, rnd *rand.Rand) (data []byte, err error) {
 	return data, errors.Join(err, f.Close())
 }
 
-// check ends the writes, compares the files with them, and removes the files.
+// check stops the writers, compares the files in dir with what was written, and removes them.
 func (s *syncers) check(dir string) (err error) {
 	s.stopped.Store(true)
 	s.done.Wait()

@@ -14,17 +14,17 @@ import (
 // shown is how many steps a report shows.
 const shown = 60
 
-// difference is an answer that is not what the model says.
+// difference is the error for a result that disagrees with the model.
 type difference struct {
 	what string
 	on   int
 	off  int64 // of the first wrong byte, -1 if it is not about bytes
-	n    int64 // to the last wrong byte
+	n    int64 // length from the first to the last wrong byte
 }
 
 func (d *difference) Error() string { return d.what }
 
-// compare holds bytes that were read against the model.
+// compare checks the bytes that step s has read against the model, and returns a *difference if they are wrong.
 func (f *file) compare(s model.Step, got []byte) error {
 	want := f.history.Now().Read(s.Off, s.N)
 	if bytes.Equal(got, want) {
@@ -52,7 +52,7 @@ func (f *file) compare(s model.Step, got []byte) error {
 	return &difference{fmt.Sprintf("%v: %d wrong bytes in %#x..%#x, %s", s, count, off, off+n-1, kind), s.On, off, n}
 }
 
-// known finds the wrong bytes in what the file held before.
+// known looks for the wrong bytes in the file's earlier contents, and describes the result for the report.
 func (f *file) known(off int64, want, got []byte) string {
 	for i := len(f.made) - 1; i >= 0; i-- {
 		was := make([]byte, len(want))
@@ -68,7 +68,7 @@ func (f *file) known(off int64, want, got []byte) string {
 	return "not known from the last steps"
 }
 
-// report tells what was wrong, how it came to that, and where the wrong bytes are.
+// report describes a failure: the error, the last steps, and where the wrong bytes are.
 func (f *file) report(err error) string {
 	text := f.steps(err)
 	if d := new(difference); errors.As(err, &d) {
@@ -79,7 +79,7 @@ func (f *file) report(err error) string {
 	return text
 }
 
-// steps tells what was wrong and the last steps.
+// steps formats the error, the file's last steps, and the last kills of daemons.
 func (f *file) steps(err error) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d, step %d: %v\nthe last steps:\n", f.seed, len(f.made), err)
@@ -98,7 +98,8 @@ func (f *file) steps(err error) string {
 	return b.String()
 }
 
-// where looks at the same bytes in other ways, from the nearest cache outwards.
+// where rereads the wrong bytes in several ways, to find whether they are in the page cache, in the mount or on the
+// chunkservers.
 func (f *file) where(d *difference) string {
 	var b strings.Builder
 	look := func(name string, on int, via model.Via) (right bool) {
@@ -123,7 +124,7 @@ func (f *file) where(d *difference) string {
 			other = look(fmt.Sprintf("on mount %d:", on+1), on, model.Direct)
 		}
 	}
-	time.Sleep(2500 * time.Millisecond) // all is written back
+	time.Sleep(2500 * time.Millisecond) // long enough for write-back
 	stays := !look("2.5 s later:", d.on, model.Plain)
 	_, _ = f.on[d.on].call(model.Step{Op: model.Fsync})
 	_, _ = f.on[d.on].call(model.Step{Row: calls.Named("keep/DONTNEED/O_RDWR")})

@@ -10,7 +10,7 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// dealer draws the settings of writable mounts. Each has its turn before one comes again.
+// dealer draws the settings of writable mounts. It uses each setting once before it repeats any.
 type dealer struct {
 	all, left testbed.Settings
 	random    *rand.Rand
@@ -27,7 +27,7 @@ func (d *dealer) next() *testbed.Setting {
 	return s
 }
 
-// startMounts starts three writable mounts, and a read-only one if the settings have that.
+// startMounts starts three writable mounts, and a read-only one if -settings allows it.
 func (a *arena) startMounts(c *testbed.Cluster, o options) error {
 	settings, err := testbed.ParseSettings(o.settings)
 	if err != nil {
@@ -53,7 +53,7 @@ func (a *arena) startMounts(c *testbed.Cluster, o options) error {
 	return nil
 }
 
-// places has a path on each mount.
+// places returns the path of name on each mount.
 func (a *arena) places(name string) (list []calls.Mount) {
 	for i, m := range a.mounts {
 		place := calls.Mount{Path: filepath.Join(m.dir, name), Name: fmt.Sprint("mount ", i+1), Limits: m.limits()}

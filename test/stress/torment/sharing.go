@@ -13,15 +13,15 @@ import (
 	"github.com/varvefs/varve/test/stress/torment/shared"
 )
 
-// limitedDir has the quota that some rows exceed, on a cluster of the arena's own.
+// limitedDir is the directory with the quota that rows with calls.Quota exceed. Only torment's own cluster has it.
 const limitedDir = "limited"
 
-// namesWorkload is that of package names. It shares a directory instead of a file.
+// namesWorkload selects the workload of test/stress/names, which shares a directory instead of a file.
 const namesWorkload = "names"
 
 const allWorkloads = shared.Workloads + "," + namesWorkload
 
-// makeDirs makes limitedDir and hostsDir.
+// makeDirs creates limitedDir, with its quota, and hostsDir.
 func (a *arena) makeDirs(c *testbed.Cluster) error {
 	dir := filepath.Join(a.mounts[0].dir, limitedDir)
 	if err := errors.Join(os.Mkdir(dir, 0o755), os.Mkdir(filepath.Join(a.mounts[0].dir, hostsDir), 0o755)); err != nil {
@@ -31,14 +31,15 @@ func (a *arena) makeDirs(c *testbed.Cluster) error {
 	return errors.Join(err, syncDir(a.mounts[0].dir))
 }
 
-// share tests one file after the other with calls on all mounts at once, until the time is over or enough was found.
+// share runs a workload on one shared file after another, until ctx ends or too many differences were found.
 func (a *arena) share(ctx context.Context, workload string, seed uint64) {
 	for ; ctx.Err() == nil && a.differences() < enough; seed++ {
 		a.shareFile(workload, seed)
 	}
 }
 
-// shareFile counts as one step: daemons are killed and mounts reloaded meanwhile, but no mount is killed.
+// shareFile runs a workload on one file that all mounts use at once. Daemons may be killed and mounts reloaded
+// meanwhile, but no mount is killed.
 func (a *arena) shareFile(workload string, seed uint64) {
 	a.names.RLock()
 	defer a.names.RUnlock()
@@ -63,7 +64,7 @@ func (a *arena) shareFile(workload string, seed uint64) {
 	a.sharedCalls.Add(int64(n))
 }
 
-// deadline has watch report a hang, unless the timer is stopped.
+// deadline starts a timer that makes arena.watch report a hang, unless the caller stops it in time.
 func (a *arena) deadline(what string) *time.Timer {
 	return time.AfterFunc(longest, func() { a.overdue.Store(&what) })
 }

@@ -17,35 +17,35 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// With -site, the files of the arena are one job among those of a site (sitejobs.go), on the six-machine plan with a
-// second cluster that mirrors it. The faults are those of which no program may notice anything (sitefaults.go), and
-// every process must keep its size (sizes.go).
+// With -site, torment's files are one of several jobs (sitejobs.go) on the deployment of test/rig/plan, which a second
+// cluster mirrors. Only faults that programs must not notice are injected (sitefaults.go), and no process may keep
+// growing (sizes.go).
 
 const (
 	siteMounts = 8
-	// The mounts below longLived, master1, the metalogger and the chunkservers are never restarted, so that what grows
-	// in them has the whole run to show.
+	// The mounts with an index below longLived are never restarted, nor are master1, the metalogger and the
+	// chunkservers. So a leak in them has the whole run to show.
 	longLived  = siteMounts / 2
 	secondSite = "siteb"
 )
 
-// siteDisks are those of each chunkserver.
+// siteDisks are the disk directories of each chunkserver.
 var siteDisks = [...]string{"/var/lib/varve/disk1", "/var/lib/varve/disk2"}
 
-// site is a cluster in daily use.
+// site is a test cluster with jobs and faults that imitate daily use.
 type site struct {
 	*plan.Plan
 	arena   *arena
 	client  *lan.Host
-	second  testbed.Cluster // on the host secondSite
-	slowest time.Duration   // that a call may take
+	second  testbed.Cluster // the mirroring cluster, on the host secondSite
+	slowest time.Duration   // the longest that a call may take
 
 	mu      sync.Mutex // guards what follows
 	watched map[string]watched
 	calls   map[string]*callStats // by job
 }
 
-// runSite is run for -site.
+// runSite runs torment with -site: it builds the site, runs its jobs and faults, and takes it down.
 func (a *arena) runSite(ctx context.Context, o options) (err error) {
 	if err := lan.Needs("sqlite3"); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (a *arena) runSite(ctx context.Context, o options) (err error) {
 
 // start starts the cluster and mounts it.
 func (s *site) start() error {
-	s.client = s.Hosts["client"] // this process is its programs
+	s.client = s.Hosts["client"] // this process makes the jobs' calls, so the mounts must see its PID
 	if err := errors.Join(s.client.SharePIDs(), s.Start()); err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (s *site) start() error {
 		if err := os.MkdirAll(s.path(i, ""), 0o755); err != nil {
 			return err
 		}
-		// The cache is small enough to be full long before the second half.
+		// The cache is small, so that it is full long before the second half of the run, in which growth is judged.
 		p, err := s.Daemon(s.client, name, "mount", "--foreground", "--cache", "32MiB", "--http", http, mountPoint(i))
 		if err == nil {
 			err = p.AwaitLog("msg=mounted")
@@ -222,7 +222,7 @@ func (s *site) live(ctx context.Context, o options) error {
 	return s.varve(secondSite, s.mirror("sync", "varve:/projects"), s.mirror("verify", "varve:/projects"))
 }
 
-// awaitEnd returns the result of some work, or errHangs if none comes long after the end.
+// awaitEnd returns the next result from ends, or errHangs if none has come long after running has ended.
 func (s *site) awaitEnd(running context.Context, ends <-chan error) error {
 	select {
 	case err := <-ends:
@@ -238,7 +238,7 @@ func (s *site) awaitEnd(running context.Context, ends <-chan error) error {
 		for i := range siteMounts {
 			dumpWorkers(s.watched[fmt.Sprint("mount", i)].Process)
 		}
-		time.Sleep(time.Second) // for their logs
+		time.Sleep(time.Second) // lets the workers log their goroutines
 		return errHangs
 	}
 }
@@ -258,11 +258,11 @@ func (s *site) takeDown(err error) error {
 	return errors.Join(err, fmt.Errorf("the logs of the site are in %s", s.Dir))
 }
 
-// watched is a daemon whose size is noted, with that of its children.
+// watched is a daemon whose memory, descriptors and goroutines are sampled, as are its children's.
 type watched struct {
 	host *lan.Host
 	*process.Process
-	http string // of the metrics of its worker or master, or else its own; "": it has none
+	http string // address of its metrics, or of its worker's or master's; "" if none
 }
 
 func (s *site) watch(name string, w watched) {

@@ -31,7 +31,7 @@ func (s *site) disturb(ctx context.Context, pause time.Duration) error {
 	}
 }
 
-// await waits for a status. The limit only catches hangs.
+// await waits until ok accepts the cluster's status. Its time limit is only meant to catch hangs.
 func (s *site) await(what string, ok func(*wire.Status) bool) error {
 	return s.AwaitStatus(s.Hosts[plan.Operator], longest, what, ok)
 }

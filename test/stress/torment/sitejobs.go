@@ -49,7 +49,7 @@ func (j *job) run(ctx context.Context) error {
 	return nil
 }
 
-// call times a few system calls on one file, or a short program.
+// call runs and times do, which is a few system calls on one file or a short program. It does nothing after a failure.
 func (j *job) call(what string, do func() error) {
 	if j.err == nil {
 		began := time.Now()
@@ -75,10 +75,10 @@ func (j *job) together(mounts int, part func(j *job, on int)) {
 	}
 }
 
-// content is bytes that only this name has, up to most of them.
+// content returns from 1 to most pseudo-random bytes, which depend only on name.
 func content(name string, most int) []byte {
 	h := fnv.New64()
-	_, _ = h.Write([]byte(name)) // to memory
+	_, _ = h.Write([]byte(name)) // a hash never fails
 	var seed [32]byte
 	copy(seed[:], h.Sum(nil))
 	b := make([]byte, 1+h.Sum64()%uint64(most))
@@ -126,7 +126,8 @@ func (j *job) update(on int, name string, flags int, change func(*os.File)) {
 	}
 }
 
-// build has one mount check sources out, three compile them, and another link them and clean up, into the trash.
+// build imitates a software build: one mount writes sources, three compile them, and another reads the objects and
+// removes all files into the trash.
 func (j *job) build(n int) {
 	const sources, compilers = 36, 3
 	dir := fmt.Sprint("projects/builds/", n)
@@ -240,10 +241,10 @@ func (j *job) checkpoint(n int) {
 	})
 }
 
-// fullQuota is that of home/full, in bytes.
+// fullQuota is the quota of the directory home/full, in bytes.
 const fullQuota = 4 << 20
 
-// fillQuota writes until the quota refuses. What it has accepted must be there.
+// fillQuota writes until it gets EDQUOT, and then checks on another mount that all accepted bytes are there.
 func (j *job) fillQuota(n int) {
 	const name = "home/full/file"
 	var accepted []byte
@@ -281,7 +282,7 @@ func (j *job) lookBack(n int) {
 	j.remove(n+7, dir+file)
 }
 
-// callStats are the calls of one job.
+// callStats has the number of one job's calls, and the slowest of them.
 type callStats struct {
 	count   int
 	slowest time.Duration
@@ -303,7 +304,7 @@ func (s *site) noteCall(job, what string, took time.Duration) {
 	}
 }
 
-// judgeCalls prints the slowest call of each job.
+// judgeCalls prints the slowest call of each job, and fails if one has taken longer than s.slowest.
 func (s *site) judgeCalls(log io.Writer) (err error) {
 	for _, job := range slices.Sorted(maps.Keys(s.calls)) {
 		c := s.calls[job]

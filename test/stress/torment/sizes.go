@@ -17,28 +17,29 @@ import (
 )
 
 const (
-	sampleCount = 240 // of a run
-	heapEvery   = 20  // samples; the last profile of each quarter stays with the logs of a run that fails
-	// levelAfter is the shortest run in which sizes are judged: before its half, caches and the trash fill.
+	sampleCount = 240 // samples in one run
+	heapEvery   = 20  // samples between heap profiles; a failed run keeps the last profile of each quarter
+	// levelAfter is the shortest run in which growth counts as a failure. Caches and the trash need its first half to
+	// fill.
 	levelAfter = 40 * time.Minute
 )
 
-// quantities are what is measured of a process. It is level if it grows by no more than a twentieth and its slack.
+// quantities are what is measured of a process. Each may grow by 5% plus its slack without counting as a leak.
 var quantities = [...]struct {
 	name  string
 	slack float64
 }{{"MiB", 4}, {"descriptors", 4}, {"goroutines", 8}}
 
-// size is one sample of a process.
+// size is one sample of a process's memory, descriptors and goroutines.
 type size struct {
 	pid int
-	of  [len(quantities)]float64 // 0: not known
+	of  [len(quantities)]float64 // indexed like quantities; 0: not known
 }
 
 // history has the samples of each process by its name, in the quarters of a run.
 type history map[string]*[4][]size
 
-// sample notes the sizes of all processes until the end.
+// sample adds the sizes of all watched processes to h at intervals, until ctx ends.
 func (s *site) sample(ctx context.Context, every time.Duration, h history) {
 	end, _ := ctx.Deadline()
 	for n, began := 1, time.Now(); ; n++ {
@@ -53,7 +54,8 @@ func (s *site) sample(ctx context.Context, every time.Duration, h history) {
 		quarter := min(3, 4*time.Since(began)/end.Sub(began))
 		for name, w := range all {
 			if n%heapEvery == 0 {
-				_ = os.WriteFile(filepath.Join(s.Dir, fmt.Sprintf("%s-heap-%d.log", name, quarter+1)), w.heap(), 0o644) // a clue
+				// The heap profile only helps to find a leak, so an error does not matter.
+				_ = os.WriteFile(filepath.Join(s.Dir, fmt.Sprintf("%s-heap-%d.log", name, quarter+1)), w.heap(), 0o644)
 			}
 			for name, now := range w.sizes(name) {
 				if h[name] == nil {
@@ -69,7 +71,7 @@ func (s *site) sample(ctx context.Context, every time.Duration, h history) {
 func (w watched) sizes(name string) map[string]size {
 	all, serves := map[string]size{name: sizeOf(w.Pid())}, name
 	for _, pid := range w.Children() {
-		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // it may have ended
+		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // the process may have ended
 		if args := strings.Split(string(line), "\x00"); len(args) > 1 {
 			child := name + "/" + args[1]
 			if all[child] = sizeOf(pid); args[1] == "master" || args[1] == "mount" {
@@ -87,7 +89,7 @@ var ownMemory = regexp.MustCompile(`Rss(?:Anon|Shmem):\s*(\d+) kB`)
 
 func sizeOf(pid int) size {
 	now := size{pid: pid}
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // the process may have ended
 	for _, m := range ownMemory.FindAllSubmatch(status, -1) {
 		kib, _ := strconv.ParseFloat(string(m[1]), 64)
 		now.of[0] += kib / 1024
@@ -97,7 +99,7 @@ func sizeOf(pid int) size {
 	return now
 }
 
-// get returns the body of a page, or what has come of it in a moment.
+// get fetches an HTTP page from the daemon. After a timeout it returns the part of the body that has arrived.
 func (w watched) get(path string) []byte {
 	var conn net.Conn
 	if w.http == "" || w.host.Do(func() (err error) { conn, err = net.DialTimeout("tcp", w.http, moment); return err }) != nil {
@@ -114,7 +116,7 @@ func (w watched) get(path string) []byte {
 // heap is a profile for 'go tool pprof', as text that ends with the runtime's counters.
 func (w watched) heap() []byte { return w.get("/debug/pprof/heap?debug=1") }
 
-// goroutines asks the metrics; 0: they do not answer.
+// goroutines returns the daemon's number of goroutines from its metrics, or 0 if it does not answer.
 func (w watched) goroutines() (n float64) {
 	for line := range strings.Lines(string(w.get("/metrics"))) {
 		if text, ok := strings.CutPrefix(line, "go_goroutines "); ok {
@@ -124,7 +126,7 @@ func (w watched) goroutines() (n float64) {
 	return n
 }
 
-// quantile is that of one quantity in some samples; 0: none has it.
+// quantile returns the q-quantile of one quantity over the samples, or 0 if no sample has that quantity.
 func quantile(samples []size, quantity int, q float64) float64 {
 	var values []float64
 	for _, s := range samples {
@@ -138,10 +140,10 @@ func quantile(samples []size, quantity int, q float64) float64 {
 	return values[int(q*float64(len(values)-1))]
 }
 
-// judge prints the lower quartile of each quarter, which work in progress and garbage hardly move. If strict, it fails
-// where that of the fourth quarter exceeds both the second and the third, since memory that the runtime has returned
-// for a while is no leak. A process that was restarted meanwhile grows from nothing, and must only stay below the
-// greatest size that it has had.
+// judge prints each process's lower quartile for each quarter of the run; work in progress and garbage hardly move that
+// value. If strict, it fails where the fourth quarter exceeds both the second and the third, since a dip while the
+// runtime returns memory is no leak. A restarted process grows from nothing, so it need only stay below its earlier
+// maximum.
 func (h history) judge(log io.Writer, strict bool) error {
 	var grown []string
 	for _, name := range slices.Sorted(maps.Keys(h)) {

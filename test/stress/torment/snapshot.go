@@ -11,8 +11,8 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// snapshot takes one between the files' steps, and compares it with their models. It stays until the next, so that the
-// steps meet shared chunks.
+// snapshot pauses the files' steps, takes a snapshot, and compares its files with their models. The snapshot stays
+// until the next one, so that later steps change chunks that it shares.
 func (a *arena) snapshot(c *testbed.Cluster, on int) error {
 	a.names.Lock()
 	defer a.names.Unlock()
@@ -39,7 +39,8 @@ func (a *arena) snapshot(c *testbed.Cluster, on int) error {
 	return nil
 }
 
-// frozen compares a file in a snapshot, unless a kernel has stores that its mount does not know of.
+// frozen compares the file's copy in a snapshot with the model. It skips a file with unsynced stores into a mapping,
+// which the snapshot may lack.
 func (f *file) frozen(on int, path string) error {
 	info, err := os.Stat(path)
 	if f.history.Loose() >= 0 || f.over {

@@ -17,22 +17,23 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// The fault "ssd": the disks count as hard disks, and each chunkserver has an SSD. That fails or hangs while its server runs,
-// or the server is killed and finds it empty, outdated, or another server's.
+// The fault "ssd": the disks count as hard disks, and each chunkserver has an SSD. The SSD fails or hangs while its
+// server runs. Or the server is killed, and restarts with an SSD that is empty, outdated, or another server's.
 
 const (
 	ssdFaults = ",ssd,ssd,ssd,power,power"
 
-	// comparison is how long the copies of a chunkserver that has restarted take to be compared with the others. Only that
-	// finds an SSD that is outdated by a moment, so no other copy may be in doubt meanwhile.
+	// comparison is how long it takes to compare a restarted chunkserver's replicas with the others. Only that
+	// comparison detects a slightly outdated SSD, so no other replica may be in doubt meanwhile.
 	comparison = 8 * time.Second
 )
 
 // mountSSDs gives SSDs to the chunkservers that Up is going to start. Whole devices are files in one mount.
 func (a *arena) mountSSDs(c *testbed.Cluster) error {
 	c.UseSSDs()
-	c.Env = append(c.Env, "VARVE_CHUNKD_STATE="+filepath.Join(c.Dir, "mount-points")) // as on a host; 'varve up' has none
-	// The files lie where no chunkserver looks for a log that it misses.
+	// On a real host a chunkserver has a state directory, but 'varve up' gives it none.
+	c.Env = append(c.Env, "VARVE_CHUNKD_STATE="+filepath.Join(c.Dir, "mount-points"))
+	// The backing files lie where a chunkserver does not search for a missing write-ahead log.
 	backing := func(name string) string { return filepath.Join(c.Dir, "media", name, "files") }
 	if a.devices {
 		a.ssds, a.deviceSize = []*ssdMount{{dir: c.SSD(""), backing: backing("all")}}, 192<<20
@@ -68,12 +69,12 @@ func (a *arena) eachSSD(do func(*ssdMount) error) (err error) {
 	return err
 }
 
-// loseSSD strikes one SSD while the files' steps go on.
+// loseSSD injects a random fault into one SSD, while the files' steps go on.
 func (a *arena) loseSSD(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand) (err error) {
 	i, fate, length := rnd.IntN(len(a.ssds)), rnd.IntN(6), time.Duration(rnd.IntN(4000))*time.Millisecond
 	m, other := a.ssds[i], a.ssds[(i+1)%len(a.ssds)]
 	what, happened, whose := "", true, filepath.Base(m.dir)
-	if a.devices { // they fail and hang together, and have no files to replace
+	if a.devices { // devices share one mount, so they fail and hang together, and have no files to replace
 		fate, whose = fate%2, "each server"
 	}
 	switch fate {
@@ -94,7 +95,7 @@ func (a *arena) loseSSD(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand)
 		time.Sleep(comparison)
 		defer time.Sleep(comparison)
 		happened, err = a.crashWith(ctx, c, m, func() ([]byte, error) {
-			defer time.Sleep(length * length / (8 * time.Second)) // mostly a moment
+			defer time.Sleep(length * length / (8 * time.Second)) // how outdated the log gets: up to 2 s
 			return m.log()
 		})
 	}
@@ -104,7 +105,7 @@ func (a *arena) loseSSD(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand)
 	return err
 }
 
-// logFile is the file with the log of the server's only disk; "": there is none. Those of earlier disks are older.
+// logFile returns the path of the newest write-ahead log on the SSD, or "". Older ones belong to replaced disks.
 func (m *ssdMount) logFile() (newest string) {
 	names, _ := filepath.Glob(filepath.Join(m.backing, wal.FilePrefix+"*"))
 	var at time.Time
@@ -116,7 +117,7 @@ func (m *ssdMount) logFile() (newest string) {
 	return newest
 }
 
-// log returns the bytes of that file, or nil.
+// log returns the contents of the newest write-ahead log on the SSD, or nil if there is none.
 func (m *ssdMount) log() ([]byte, error) {
 	data, err := os.ReadFile(m.logFile())
 	if errors.Is(err, os.ErrNotExist) {
@@ -125,8 +126,8 @@ func (m *ssdMount) log() ([]byte, error) {
 	return data, err
 }
 
-// crashWith kills a chunkserver when all chunks have two copies, leaves nothing on its SSD but the log that it gets, and
-// waits until they have two again. It does nothing if that moment does not come.
+// crashWith waits until all chunks have two replicas, kills the SSD's chunkserver, and leaves only the log from get on
+// the SSD. It then waits for the repair. It does nothing if the first wait times out.
 func (a *arena) crashWith(ctx context.Context, c *testbed.Cluster, m *ssdMount, get func() ([]byte, error)) (crashed bool, err error) {
 	whole := func(s *wire.Status) bool {
 		opening := func(v wire.ServerStatus) bool {
@@ -146,7 +147,7 @@ func (a *arena) crashWith(ctx context.Context, c *testbed.Cluster, m *ssdMount, 
 	a.mu.Lock()
 	a.kills = append(a.kills, kill{time.Now(), "chunkd"})
 	a.mu.Unlock()
-	// 'varve up' starts it again at once, so the files are replaced before it dies.
+	// 'varve up' restarts the chunkserver at once, so replace the files while it is stopped, before killing it.
 	err = errors.Join(syscall.Kill(pids[0], syscall.SIGSTOP), m.replaceFiles(log), syscall.Kill(pids[0], syscall.SIGKILL))
 	if err = errors.Join(err, process.AwaitEnd(pids...)); err != nil {
 		return true, err
@@ -156,7 +157,8 @@ func (a *arena) crashWith(ctx context.Context, c *testbed.Cluster, m *ssdMount, 
 	})
 }
 
-// replaceFiles removes all files, and writes a log unless that is nil. Writes under way go to the removed ones.
+// replaceFiles removes all files of the SSD, and writes log as the write-ahead log unless it is nil. Writes under way
+// go to the removed files.
 func (m *ssdMount) replaceFiles(log []byte) error {
 	logFile := m.logFile()
 	names, err := filepath.Glob(filepath.Join(m.backing, "*"))

@@ -13,19 +13,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ssdMount is the SSD of one chunkserver: a FUSE mount of a directory, whose reads, writes and syncs can fail, hang or be slow.
+// ssdMount is the SSD of one chunkserver: a FUSE mount of a directory, whose reads, writes and syncs can fail, hang or
+// be slow.
 type ssdMount struct {
 	fuse.RawFileSystem
 	dir, backing string
 	served       sync.WaitGroup
 
 	failing atomic.Bool
-	hanging sync.RWMutex // held for writing while it hangs
+	hanging sync.RWMutex // held for writing while the SSD hangs
 	delay   atomic.Int64 // of each operation, in nanoseconds
-	size    atomic.Int64 // bytes of the file system; 0: those of the backing one
+	size    atomic.Int64 // reported size of the file system in bytes; 0: that of the backing one
 }
 
-// mount mounts it, also again.
+// mount mounts the backing directory on m.dir. It can be called again after unmount.
 func (m *ssdMount) mount() error {
 	if err := errors.Join(os.MkdirAll(m.dir, 0o700), os.MkdirAll(m.backing, 0o700)); err != nil {
 		return err
@@ -67,7 +68,7 @@ func (m *ssdMount) hang(length time.Duration) {
 	time.Sleep(length)
 }
 
-// works waits while the SSD hangs or is slow, and reports whether it does not fail.
+// works waits while the SSD hangs or is slow, and then reports whether the operation should succeed.
 func (m *ssdMount) works() bool {
 	time.Sleep(time.Duration(m.delay.Load()))
 	m.hanging.RLock()
@@ -75,7 +76,8 @@ func (m *ssdMount) works() bool {
 	return !m.failing.Load()
 }
 
-// uncached are flags that the backing files do without: no power fails here, and the server's buffers are not aligned.
+// uncached are the open flags that are not passed on to the backing files: no real power fails here, and the FUSE
+// server's buffers are not aligned.
 const uncached = syscall.O_DIRECT | syscall.O_SYNC
 
 func (m *ssdMount) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
@@ -122,7 +124,7 @@ func (m *ssdMount) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.S
 		return status
 	}
 	free := size
-	files, _ := os.ReadDir(m.backing) // else all is free
+	files, _ := os.ReadDir(m.backing) // after an error all space counts as free
 	for _, f := range files {
 		if info, err := f.Info(); err == nil {
 			free -= min(info.Size(), free)

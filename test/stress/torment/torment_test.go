@@ -22,7 +22,8 @@ func TestMinute(t *testing.T) { seeds.Run(t, testMinute) }
 func testMinute(t *testing.T, seed uint64) {
 	process.NeedFuse(t)
 	o := options{length: time.Duration(seeds.Count(25, 60)) * time.Second, files: 4, shared: allWorkloads, program: testbed.Program(), seed: seed}
-	if os.Getenv("VARVE_SEED") == "" { // the other settings have known faults, which are rare, but could change the verdict
+	// Outside a soak use only root's setting: the others have rare known faults, which could change the verdict.
+	if os.Getenv("VARVE_SEED") == "" {
 		o.settings = testbed.Root.Name
 	}
 	if err := run(t.Context(), o, t.Output()); err != nil {
@@ -30,7 +31,7 @@ func testMinute(t *testing.T, seed uint64) {
 	}
 }
 
-// local is a directory on a disk of this host, which is what the model was made after.
+// local returns a temporary directory on a local disk, whose behaviour the model describes.
 func local(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/var/tmp", "varve-torment-test-")
@@ -41,14 +42,14 @@ func local(t *testing.T) string {
 	return dir
 }
 
-// On a local file system there is nothing to find.
+// Torment finds no difference on a local file system.
 func TestLocal(t *testing.T) {
 	if err := run(t.Context(), options{length: 3 * time.Second, seed: 1, files: 4, shared: allWorkloads, dirs: []string{local(t)}}, t.Output()); err != nil {
 		t.Error(err)
 	}
 }
 
-// One wrong byte is found, wherever it is: at either end, or in the midst, which in some files is a long hole.
+// Torment finds a single wrong byte at either end of a file, and in the middle, which in some files is a long hole.
 func TestNotices(t *testing.T) {
 	a := &arena{rows: calls.All().Without(calls.Direct | calls.BadBuffer), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}, only: []model.Op{model.Write, model.Resize}}
 	var short, sparse int
@@ -76,7 +77,7 @@ func TestNotices(t *testing.T) {
 	}
 }
 
-// A write that is gone although fsync succeeds is found.
+// Torment notices a write that is lost although fsync succeeds.
 func TestNoticesUnreportedLoss(t *testing.T) {
 	f, err := (&arena{rows: calls.All().Without(calls.Direct | calls.BadBuffer), files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}}).newFile(1)
 	if err = errors.Join(err, f.do(model.Step{Op: model.Write, N: 1, Data: []byte{1}}), os.Truncate(f.on[0].Path, 0)); err != nil {
@@ -87,7 +88,7 @@ func TestNoticesUnreportedLoss(t *testing.T) {
 	}
 }
 
-// What is found fails the run and is reported. Here two directories are not the same.
+// A difference fails the run and is reported. The test passes two unrelated directories as mounts of one file system.
 func TestReports(t *testing.T) {
 	out := new(strings.Builder)
 	err := run(t.Context(), options{length: time.Minute, seed: 1, files: 20, only: "write", dirs: []string{local(t), local(t)}}, out)
@@ -96,7 +97,7 @@ func TestReports(t *testing.T) {
 	}
 }
 
-// lived is a file after all of its steps.
+// lived creates a test file, runs all its steps, and returns it.
 func lived(t *testing.T, a *arena, seed uint64) *file {
 	t.Helper()
 	f, err := a.newFile(seed)
@@ -125,7 +126,8 @@ func flip(t *testing.T, path string, off int64) {
 	}
 }
 
-// A steady growth is found under the sawtooth of garbage. Neither that alone counts, nor a process that was restarted.
+// judge finds steady growth under the sawtooth of garbage collection. The sawtooth alone is no leak, nor is the growth
+// of a restarted process.
 func TestNoticesGrowth(t *testing.T) {
 	for name, c := range map[string]struct {
 		at    func(n int) (pid, mib int)

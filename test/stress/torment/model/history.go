@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// History knows what a file holds, and what it may hold when the process of a mount has been killed:
-// each byte what it was at the last sync or at any time since, and a size between those of that time.
+// History tracks what a file must hold now, and what it may hold after a mount's process is killed. Each byte may then
+// have any value that it has had since the last sync, and the size may lie between the sizes since then.
 type History struct {
 	now      Image
-	past     []Image // since all was durable, without now
-	unsynced []bool  // by mount: whether it has changes that may go with its process
-	stored   []bool  // and whether only its kernel may have some of them
+	past     []Image // the earlier contents since everything was last durable
+	unsynced []bool  // by mount: whether it has changes that are lost if its process dies
+	stored   []bool  // by mount: whether it has stores into a mapping that only its kernel may know
 }
 
-// NewHistory is that of an empty file that is durable.
+// NewHistory returns the history of an empty, durable file.
 func NewHistory(mounts int) *History {
 	return &History{unsynced: make([]bool, mounts), stored: make([]bool, mounts)}
 }
@@ -22,7 +22,7 @@ func NewHistory(mounts int) *History {
 // Now is what the file must hold.
 func (h *History) Now() Image { return h.now }
 
-// Do follows a step that has succeeded.
+// Do applies a step that has succeeded to the history.
 func (h *History) Do(s Step) {
 	h.Cut(s)
 	if s.SyncsAll() {
@@ -35,7 +35,8 @@ func (h *History) Do(s Step) {
 	}
 }
 
-// Cut follows a step that the death of its mount's process has cut off: it may have been done, in part or not at all.
+// Cut applies a step whose mount was killed during the call: the step may have taken effect fully, in part or not at
+// all.
 func (h *History) Cut(s Step) {
 	if s.Changes() {
 		h.past = append(h.past, h.now)
@@ -45,16 +46,16 @@ func (h *History) Cut(s Step) {
 	}
 }
 
-// MayLose says whether the death of a mount's process may change the file.
+// MayLose reports whether mount on has unsynced changes, which the death of its process may undo.
 func (h *History) MayLose(on int) bool { return h.unsynced[on] }
 
-// Stored says whether a mount has unsynced stores into a mapping.
+// Stored reports whether mount on has unsynced stores into a mapping.
 func (h *History) Stored(on int) bool { return h.stored[on] }
 
-// Loose is the mount with stores that another one need not see yet, or -1.
+// Loose returns the mount with unsynced stores into a mapping, which other mounts need not see yet, or -1.
 func (h *History) Loose() int { return slices.Index(h.stored, true) }
 
-// Sizes are the least and the greatest that the file may have after the death of a mount's process.
+// Sizes returns the least and the greatest size that the file may have after the death of a mount's process.
 func (h *History) Sizes() (least, most int64) {
 	least, most = h.now.size, h.now.size
 	for _, m := range h.past {
@@ -63,7 +64,8 @@ func (h *History) Sizes() (least, most int64) {
 	return least, most
 }
 
-// Unexplained counts the bytes at off that the death of a mount's process does not explain, and gives the first.
+// Unexplained counts the bytes of got, read at off, that match neither the current contents nor any since the last
+// sync. It also returns the offset of the first one.
 func (h *History) Unexplained(off int64, got []byte) (count int, first int64) {
 	open := make([]bool, len(got))
 	for i := range open {
@@ -95,14 +97,15 @@ func (h *History) Unexplained(off int64, got []byte) (count int, first int64) {
 	return 0, 0
 }
 
-// Adopt takes over what the file holds after the death of a mount's process. From now on that must stay.
+// Adopt makes found the file's expected contents after the process of mount on has died, and marks that mount as
+// synced.
 func (h *History) Adopt(on int, found Image) {
 	h.past = append(h.past, h.now)
 	h.now = found
 	h.synced(on)
 }
 
-// synced forgets the past when no mount has anything left that may go with its process.
+// synced marks a mount's changes as durable. Once no mount has unsynced changes, it forgets the earlier contents.
 func (h *History) synced(on int) {
 	h.unsynced[on], h.stored[on] = false, false
 	if !slices.Contains(h.unsynced, true) {

@@ -10,7 +10,7 @@ const pageSize = 4096
 // with the old one the pages that stay as they are.
 type Image struct {
 	size  int64
-	pages map[int64]*[pageSize]byte // by number; one that is not there holds zeros
+	pages map[int64]*[pageSize]byte // by page number; a missing page holds zeros
 }
 
 // Size is the file's size.
@@ -67,7 +67,7 @@ func (m Image) Zero(off, n int64) Image {
 	return m
 }
 
-// Resize cuts the file, or puts zeros behind its end.
+// Resize truncates the file to size, or extends it with zeros.
 func (m Image) Resize(size int64) Image {
 	if size < m.size {
 		m = m.Zero(size, m.size-size)

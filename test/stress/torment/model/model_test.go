@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// plain is a file as a slice: what Image must be like.
+// plain is a file as a byte slice: the reference against which Image is tested.
 type plain []byte
 
 func (p plain) write(off int64, data []byte) plain {
@@ -58,7 +58,7 @@ func write(on int, off int64, text string) Step {
 	return Step{Op: Write, On: on, Off: off, N: int64(len(text)), Data: []byte(text)}
 }
 
-// What may be there after a mount's process was killed.
+// TestHistory checks which contents and sizes History allows after a mount's process was killed.
 func TestHistory(t *testing.T) {
 	for _, x := range []struct {
 		name        string
@@ -96,7 +96,7 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// A seed gives the same steps again, all of them possible, and some seeds give all there are.
+// A seed always gives the same steps, each step is valid for the file, and 60 seeds together use every Op.
 func TestPlanner(t *testing.T) {
 	seen := map[Op]bool{}
 	for seed := range uint64(60) {
@@ -154,7 +154,7 @@ func TestOnly(t *testing.T) {
 	}
 }
 
-// What appends have put behind the usual bytes is compared, too.
+// Planner.Whole also covers the bytes that appends have put beyond the window.
 func TestWhole(t *testing.T) {
 	for seed := range uint64(50) {
 		p := NewPlanner(seed, 2, nil)

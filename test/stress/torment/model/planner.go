@@ -8,37 +8,37 @@ import (
 )
 
 const (
-	window    = 0x60000  // bytes that most steps keep to
-	chunkSize = 64 << 20 // a file is stored in pieces of it
-	most      = 0x10000  // bytes of one step
+	window    = 0x60000  // length of the range of the file in which most steps work
+	chunkSize = 64 << 20 // Varve's chunk size
+	most      = 0x10000  // the usual upper limit on the bytes of one step
 	coded     = 1 << 20  // a shorter file is not erasure-coded
 )
 
-// Planner thinks out the steps for one file. They depend on its seed and on the file's size alone.
+// Planner generates the random steps for one file. They depend only on its seed and on the file's size.
 type Planner struct {
 	rnd     *rand.Rand
 	bytes   *rand.ChaCha8
 	mounts  int
 	readers int   // further mounts, which are read-only
-	alone   int   // the only mount that uses the file until its end, or -1
+	alone   int   // the only mount that ever uses the file, or -1 if all do
 	base    int64 // where the window begins
-	size    int64 // of the file, before the step that is thought out
+	size    int64 // the file's size before the step being planned
 	queue   []Step
 	loose   int // the mount with stores that no msync or fsync has followed, or -1
 	kinds   []kind
-	weights int  // sum of the kinds'
-	last    Step // the newest that wrote
+	weights int  // sum of the weights in kinds
+	last    Step // the latest step that changed a range of bytes
 	life    int  // steps that are left
-	brief   bool // every step is followed by a close, as a shell's commands do it
+	brief   bool // every step is followed by a close, as with shell commands
 }
 
 type kind struct {
 	weight int
 	plan   func(p *Planner)
-	ops    []Op // that it leads to
+	ops    []Op // the ops of the steps that plan may add
 }
 
-// kinds are all ideas that a planner has. Each file has its own taste: most weights change with the seed.
+// kinds lists the patterns of steps that a Planner draws from. NewPlanner scales the weights at random for each file.
 func kinds() []kind {
 	return []kind{
 		{8, (*Planner).write, []Op{Write}},
@@ -70,13 +70,14 @@ func kinds() []kind {
 	}
 }
 
-// NewPlanner plans for a file that is seen through some mounts. Where only is not empty, only those ops are used, and reads.
+// NewPlanner returns a planner for a file on the given number of writable mounts. If only is not empty, it plans only
+// those ops, and reads.
 func NewPlanner(seed uint64, mounts int, only []Op) *Planner {
 	var key [32]byte
 	binary.LittleEndian.PutUint64(key[:], seed)
 	src := rand.NewChaCha8(key)
 	p := &Planner{rnd: rand.New(src), bytes: src, mounts: mounts, loose: -1}
-	p.alone = p.rnd.IntN(2 * mounts) // half of the files
+	p.alone = p.rnd.IntN(2 * mounts) // half of the files stay on one mount
 	if p.alone >= mounts {
 		p.alone = -1
 	}
@@ -85,7 +86,8 @@ func NewPlanner(seed uint64, mounts int, only []Op) *Planner {
 	}
 	p.life = []int{10, 10, 10, 10, 10, 20, 20, 20, 60, 300}[p.rnd.IntN(10)]
 	p.brief = p.rnd.IntN(2) == 0
-	taste := [][]int{{0, 1, 2, 2, 4}, {0, 0, 0, 1, 1}}[p.rnd.IntN(2)] // somewhat of all, or much of little
+	// Factors for the weights: either a bit of most kinds, or much of a few.
+	taste := [][]int{{0, 1, 2, 2, 4}, {0, 0, 0, 1, 1}}[p.rnd.IntN(2)]
 	for _, k := range kinds() {
 		k.weight *= taste[p.rnd.IntN(len(taste))]
 		if slices.Equal(k.ops, []Op{Read}) {
@@ -99,11 +101,11 @@ func NewPlanner(seed uint64, mounts int, only []Op) *Planner {
 	return p
 }
 
-// AddReaders adds read-only mounts behind the others. It comes before the first step.
+// AddReaders adds n read-only mounts, numbered after the writable ones. Call it before the first step.
 func (p *Planner) AddReaders(n int) { p.readers = n }
 
-// Lengthen makes the file long enough to be erasure-coded, and has it written from its beginning now and then. It comes
-// before the first step.
+// Lengthen makes the file long enough to be erasure-coded, and has it rewritten from its beginning now and then. Call
+// it before the first step.
 func (p *Planner) Lengthen() {
 	if p.base == 0 {
 		p.base = coded
@@ -113,7 +115,7 @@ func (p *Planner) Lengthen() {
 	p.kinds, p.weights = append(p.kinds, kind{12, (*Planner).rest, nil}), p.weights+12
 }
 
-// stream writes all up to somewhere in the window, mostly into an empty file.
+// stream plans one write from offset 0 to a random point in the window, mostly after emptying the file.
 func (p *Planner) stream() {
 	on := p.turn()
 	if p.rnd.IntN(4) > 0 {
@@ -122,7 +124,7 @@ func (p *Planner) stream() {
 	p.do(Step{Op: Write, On: on, Data: p.data(p.base + p.rnd.Int64N(window))})
 }
 
-// rest leaves the file alone for about as long as it takes to end its leases and to fold it.
+// rest closes the file on all mounts, and pauses for about as long as it takes to end its leases and fold its overlay.
 func (p *Planner) rest() {
 	for on := range p.mounts + p.readers {
 		p.do(Step{Op: Close, On: on})
@@ -130,7 +132,8 @@ func (p *Planner) rest() {
 	p.do(Step{Op: Pause, Pause: time.Duration(200+p.rnd.IntN(500)) * time.Millisecond})
 }
 
-// Over says whether the file has lived long enough. Most live briefly: some faults show only when little else has happened.
+// Over reports whether the file has had all its steps. Most files get few: some faults show only when little else has
+// happened.
 func (p *Planner) Over() bool { return p.life <= 0 && len(p.queue) == 0 }
 
 // Next is the next step for a file of this size.
@@ -145,8 +148,8 @@ func (p *Planner) Next(size int64) Step {
 		p.kinds[i].plan(p)
 	}
 	s := p.queue[0]
-	// A store is a call that has completed only after msync or fsync: before, no other mount needs to see it,
-	// and SEEK_HOLE need not know of it.
+	// A store into a mapping is complete only after msync or fsync. Until then other mounts and SEEK_HOLE need not see
+	// it, so insert an fsync before such steps.
 	if p.loose >= 0 && (s.On != p.loose && s.Op != Pause || s.Op == Holes) {
 		s = Step{Op: Fsync, On: p.loose}
 	} else {
@@ -161,7 +164,7 @@ func (p *Planner) Next(size int64) Step {
 	return s
 }
 
-// Every are reads of every byte of a file of this size, those of a long hole too.
+// Every returns read steps that cover every byte of a file of this size, holes included.
 func Every(size int64) []Step {
 	const n = 2 << 20
 	var all []Step
@@ -171,8 +174,8 @@ func Every(size int64) []Step {
 	return all
 }
 
-// Whole are the parts of a file of this size that are worth reading often: they leave out the long hole before
-// a window that is far from the beginning. Appends may have made the last one longer.
+// Whole returns read steps for the parts of a file of this size that are worth reading often. They skip the long hole
+// before a window that is far from offset 0. The last one is longer if appends have gone beyond the window.
 func (p *Planner) Whole(size int64) []Step {
 	const n = window + most
 	var all []Step
@@ -190,7 +193,7 @@ func (p *Planner) Whole(size int64) []Step {
 	return all
 }
 
-// do adds a step on the mount whose turn it is.
+// do queues a step, followed by a close if p.brief is set.
 func (p *Planner) do(s Step) {
 	if s.Data != nil {
 		s.N = int64(len(s.Data))
@@ -204,7 +207,7 @@ func (p *Planner) do(s Step) {
 	}
 }
 
-// turn chooses a mount. Steps that belong together keep to one.
+// turn chooses a writable mount. Steps that belong together use the same one.
 func (p *Planner) turn() int {
 	if p.alone >= 0 {
 		return p.alone
@@ -212,7 +215,7 @@ func (p *Planner) turn() int {
 	return p.rnd.IntN(p.mounts)
 }
 
-// reader is turn for a step that only looks.
+// reader chooses a mount, possibly a read-only one, for a step that changes nothing.
 func (p *Planner) reader() int {
 	if p.alone >= 0 {
 		return p.alone
@@ -228,7 +231,8 @@ func (p *Planner) data(n int64) []byte {
 	return b
 }
 
-// inside is an offset before the end, mostly in the window, else in the file's first bytes; only for a file that is not empty.
+// inside returns a random offset within the file: mostly in the window, else in the first bytes. The file must not be
+// empty.
 func (p *Planner) inside() int64 {
 	if p.size > p.base && p.rnd.IntN(16) > 0 {
 		return p.base + p.rnd.Int64N(p.size-p.base)
@@ -253,7 +257,7 @@ func (p *Planner) overwrite() {
 	}
 }
 
-// gap is a distance from the end of the file.
+// gap returns a random distance to leave between the end of the file and a write.
 func (p *Planner) gap() int64 { return []int64{0, 1, 100, 5000, 40000}[p.rnd.IntN(5)] }
 
 func (p *Planner) behind() {
@@ -304,13 +308,14 @@ func (p *Planner) up() {
 	}
 }
 
-// rewind cuts the end off and writes behind it, again and again, as one does who goes back to the last good record.
+// rewind repeatedly truncates the file and writes at or beyond the new end, like a program that rolls its log back to
+// the last good record.
 func (p *Planner) rewind() {
 	if p.size <= p.base || p.size >= p.top() {
 		return
 	}
 	on, size := p.turn(), p.size
-	for range max(0, p.rnd.IntN(6)-2) { // records
+	for range max(0, p.rnd.IntN(6)-2) { // first update some records, and sync each
 		off := p.base + p.rnd.Int64N(size-p.base)
 		data := p.data(p.upTo(min(300, size-off)))
 		if p.rnd.IntN(2) == 0 {
@@ -333,13 +338,14 @@ func (p *Planner) rewind() {
 			p.do(Step{Op: Close, On: on})
 		}
 	}
-	if p.rnd.IntN(2) == 0 { // a last cut, after which nobody may write any more
+	if p.rnd.IntN(2) == 0 { // a last truncation, which may also be the file's last change
 		p.do(Step{Op: Resize, On: on, Off: max(p.base, size+[]int64{-1000, -100, 1, 5000}[p.rnd.IntN(4)])})
 		if p.life < 50 {
 			p.life = 0
 		}
 	}
-	p.do(Step{Op: Pause, Pause: []time.Duration{0, 10, 50}[p.rnd.IntN(3)] * time.Millisecond}) // some of it is on its way
+	// Pause briefly, so that the reads may meet write-back in progress.
+	p.do(Step{Op: Pause, Pause: []time.Duration{0, 10, 50}[p.rnd.IntN(3)] * time.Millisecond})
 	p.do(Step{Op: Read, On: on, Off: max(p.base, size-most), N: most})
 	p.do(Step{Op: Read, On: p.reader(), Off: max(p.base, size-most), N: most})
 }
@@ -352,7 +358,7 @@ func (p *Planner) allocate() {
 	p.do(Step{Op: op, On: p.turn(), Off: off, N: p.upTo(min(most*2, p.top()-off))})
 }
 
-// copy copies bytes within the file, to where they do not lie.
+// copy plans a copy between two ranges of the file that do not overlap.
 func (p *Planner) copy() {
 	if p.size == 0 {
 		return
@@ -375,7 +381,7 @@ func (p *Planner) sync() {
 	p.do(Step{Op: []Op{Fsync, Fsync, Fsync, Fsync, Fdatasync, Fdatasync, Fdatasync, Syncfs}[p.rnd.IntN(8)], On: p.turn()})
 }
 
-// turns of one write and one fsync are what a database's log does.
+// turns alternates small writes and fsyncs, as a database does with its log.
 func (p *Planner) turns() {
 	on := p.turn()
 	for range 2 + p.rnd.IntN(4) {
@@ -386,8 +392,8 @@ func (p *Planner) turns() {
 	}
 }
 
-// together has the mounts write in turn without reading, so that they share the file. Each mostly keeps to its half of the
-// window, which may be a chunk of its own.
+// together has the mounts write in turn without reading, so that they share the file. Each mostly keeps to its half of
+// the window, which may be a chunk of its own.
 func (p *Planner) together() {
 	for i := range 4 + p.rnd.IntN(12) {
 		on, half := i%p.mounts, int64(i%2)
@@ -428,7 +434,7 @@ func (p *Planner) read() {
 	if p.size > 0 {
 		off = p.inside()
 	}
-	if p.rnd.IntN(2) == 0 { // what was written last
+	if p.rnd.IntN(2) == 0 { // read where the last write was
 		off = p.last.Off
 	}
 	p.do(Step{Op: Read, On: p.reader(), Off: off, N: p.upTo(most)})

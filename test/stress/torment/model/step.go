@@ -11,7 +11,7 @@ import (
 // Op is what a step does.
 type Op string
 
-// The steps that are made by some row of the table of calls.
+// The ops that are effects of test/stress/calls, and are executed by one of its rows.
 const (
 	Write     = Op(calls.Write)
 	Append    = Op(calls.Append)
@@ -28,23 +28,23 @@ const (
 	End       = Op(calls.SeekEnd)
 	Keep      = Op(calls.Keep)
 	Fail      = Op(calls.Fail)
-	Chmod     = Op(calls.Permit) // its answer has the size
+	Chmod     = Op(calls.Permit) // the reply to chmod carries the file's size
 )
 
-// The other steps.
+// The ops that are no effects of test/stress/calls.
 const (
 	Replace   Op = "rename-over"  // another file with Data takes the place of this one
-	Recreate  Op = "unlink-write" // remove it while it is open, and make it anew with Data
+	Recreate  Op = "unlink-write" // unlink the file while it is open, and create it again with Data
 	Holes     Op = "holes"        // SEEK_DATA and SEEK_HOLE over all of the file
 	Fsync     Op = "fsync"
 	Fdatasync Op = "fdatasync"
-	Syncfs    Op = "syncfs" // of which FUSE does not tell the mount: it writes mapped pages to it, no more
+	Syncfs    Op = "syncfs" // FUSE does not pass syncfs on; the kernel only writes mapped pages to the mount
 	List      Op = "list"   // opens the directory, or reads the one that is open
-	Close     Op = "close"  // all descriptors of a mount
+	Close     Op = "close"  // closes all descriptors of the file on one mount
 	Pause     Op = "pause"
 )
 
-// Via says whether a step is to go around the page cache.
+// Via says whether a step bypasses the page cache.
 type Via string
 
 const (
@@ -56,12 +56,12 @@ const (
 type Step struct {
 	Op     Op
 	Via    Via
-	Row    *calls.Row // nil: the most common one, or none
-	On     int        // the mount
+	Row    *calls.Row // the call to use; nil: the most common one for Op, if Op uses a row
+	On     int        // index of the mount
 	Off, N int64      // N is len(Data) where there is Data
-	From   int64      // what is copied begins there
+	From   int64      // source offset of a Copy
 	Data   []byte
-	Msync  bool // of a Store
+	Msync  bool // msync follows the Store
 	Pause  time.Duration
 }
 
@@ -93,7 +93,7 @@ func (s Step) String() string {
 	return b.String()
 }
 
-// Apply is what a file holds after the step.
+// Apply returns the contents of the file m after the step.
 func (s Step) Apply(m Image) Image {
 	switch s.Op {
 	case Write, Append, Store:
@@ -116,7 +116,7 @@ func (s Step) Apply(m Image) Image {
 	return m
 }
 
-// Changes says whether the step is one of those that can change bytes or the size.
+// Changes reports whether the step can change the file's bytes or size.
 func (s Step) Changes() bool {
 	switch s.Op {
 	case Write, Append, Store, Copy, Resize, Empty, Allocate, Punch, ZeroRange, Replace, Recreate:
@@ -125,11 +125,11 @@ func (s Step) Changes() bool {
 	return false
 }
 
-// Renames says whether the step gives the file's name to another one.
+// Renames reports whether the step gives the file's name to a new file.
 func (s Step) Renames() bool { return s.Op == Replace || s.Op == Recreate }
 
-// SyncsAll says whether all that was done through the mount is durable after the step. The programs
-// that replace a file sync the new one, and its directory.
+// SyncsAll reports whether all changes of the file through the step's mount are durable after the step. Replace and
+// Recreate count, because they sync the new file and its directory.
 func (s Step) SyncsAll() bool {
 	switch s.Op {
 	case Fsync, Fdatasync, Replace, Recreate:
@@ -138,7 +138,7 @@ func (s Step) SyncsAll() bool {
 	return false
 }
 
-// SyncsRange gives the bytes that are durable after a step that does not sync all.
+// SyncsRange returns the range that the step itself makes durable, by msync or a synchronous write. n is 0 if none.
 func (s Step) SyncsRange() (off, n int64) {
 	if s.Msync || s.Row != nil && s.Row.Has(calls.Durable) {
 		return s.Off, s.N

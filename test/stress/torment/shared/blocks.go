@@ -10,13 +10,13 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// blocks is a file that grows, as the result of a parallel job does. Calls at the same time are in different blocks.
+// blocks is the workload of a growing file, like the output of a parallel job. Concurrent calls use different blocks.
 type blocks struct {
 	growth
-	base, size int64 // of a block
+	base, size int64 // offset of the first block, and size of each
 	locks      [128]sync.Mutex
 	content    []byte
-	used       atomic.Int64 // blocks
+	used       atomic.Int64 // number of blocks in use
 }
 
 func newBlocks(f *file, random *rand.Rand) workload {
@@ -26,7 +26,7 @@ func newBlocks(f *file, random *rand.Rand) workload {
 	}
 	b := &blocks{base: f.base, size: []int64{1000, page, 2 * page, 9 * page}[random.IntN(4)]}
 	b.content = make([]byte, b.size*int64(len(b.locks)))
-	if b.size%page != 0 { // a mapping is written in whole pages
+	if b.size%page != 0 { // a store would write whole pages, and so touch other blocks
 		f.rows = f.rows.Where(func(r *calls.Row) bool { return r.Effect != calls.Store })
 	}
 	return b

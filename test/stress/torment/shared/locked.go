@@ -11,11 +11,12 @@ import (
 	"github.com/varvefs/varve/test/stress/torment/model"
 )
 
-// locked is a file that programs use only under a lock. Every call is then exact without fstat.
+// locked is the workload in which programs use the file only under a file lock. Each call must then see the exact size
+// and contents, without an fstat before it.
 type locked struct {
 	lock *calls.Row
 
-	mu    sync.RWMutex // nobody waits for it if the file's lock works
+	mu    sync.RWMutex // detects a broken file lock: it is never contended if that lock works
 	image model.Image
 }
 

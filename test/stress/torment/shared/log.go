@@ -10,24 +10,25 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// log is a file that all append to. In the end it has each record once and whole, and all that was read from it.
+// log is the workload in which all programs append to one file. In the end the file must have each record once and
+// whole, and agree with every read.
 type log struct {
 	growth
-	longest int64 // of a record
+	longest int64 // upper limit on a record's length, without its ID
 
 	mu             sync.Mutex
 	records, reads []extent
 }
 
-// extent is the bytes of a call.
+// extent is the bytes that one call has appended or read.
 type extent struct {
 	call string
-	off  int64 // of a record, the least possible
+	off  int64 // offset of a read; for an append, the lowest offset at which it may land
 	data []byte
 }
 
 const (
-	idSize   = 8 // bytes tell records apart
+	idSize   = 8 // the first idSize bytes of a record identify it
 	longLog  = 8 << 20
 	readMost = 20_000
 )

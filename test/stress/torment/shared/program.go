@@ -10,11 +10,11 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// program makes one call at a time.
+// program is one simulated user of the shared file. It makes one call at a time, on one mount.
 type program struct {
 	*file
 	mount   int
-	rows    calls.Selection // those of the file that its mount can have
+	rows    calls.Selection // the file's rows that work on this mount
 	handles *calls.File
 	random  *rand.Rand
 	last    string // its latest line of the trace
@@ -27,7 +27,7 @@ func (f *file) newProgram(on int, random *rand.Rand) *program {
 
 func (p *program) readOnly() bool { return p.mounts[p.mount].ReadOnly }
 
-// draw gives fstat if no row with the effects is selected.
+// draw returns a random row with one of the effects, or fstat if none is selected.
 func (p *program) draw(effects ...calls.Effect) *calls.Row {
 	if r := p.rows.Draw(p.random, effects...); r != nil {
 		return r
@@ -35,7 +35,7 @@ func (p *program) draw(effects ...calls.Effect) *calls.Row {
 	return calls.Common(calls.Stat)
 }
 
-// args has random data if the row needs some. None of its bytes is zero.
+// args returns the arguments for a row, with random data if the row needs some. No byte of the data is zero.
 func (p *program) args(r *calls.Row, off, n int64) calls.Args {
 	a := calls.Args{Off: off, N: n}
 	if r.Effect.TakesData() {
@@ -67,10 +67,11 @@ func (p *program) do(r *calls.Row, a calls.Args) (calls.Result, error) {
 	return got, err
 }
 
-// growth bounds the size of a file that never shrinks, by the calls that have returned and those that have begun.
+// growth bounds the size of a file that never shrinks: least by the calls that have returned, most by those that have
+// begun.
 type growth struct{ least, most atomic.Int64 }
 
-// do makes a call, and checks the size that it has gone by.
+// do makes a call, and checks that its result fits a file size within the bounds.
 func (g *growth) do(p *program, r *calls.Row, a calls.Args) (calls.Result, error) {
 	least := g.least.Load()
 	got, err := p.do(r, a)
@@ -80,7 +81,7 @@ func (g *growth) do(p *program, r *calls.Row, a calls.Args) (calls.Result, error
 	return got, err
 }
 
-// checkSize checks that a call has gone by a size from least to most.
+// checkSize checks that the result of a call fits a file size from least to most.
 func checkSize(r *calls.Row, a calls.Args, got calls.Result, least, most int64) error {
 	n := got.Size
 	switch r.Effect {
@@ -97,7 +98,7 @@ func checkSize(r *calls.Row, a calls.Args, got calls.Result, least, most int64) 
 	return nil
 }
 
-// compare compares bytes that begin at off.
+// compare describes the first difference between got and want, which begin at the file offset off. It is nil if equal.
 func compare(off int64, got, want []byte) error {
 	if bytes.Equal(got, want) {
 		return nil

@@ -10,15 +10,16 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// rights is a file whose mode, ACL or owner changes while it is written. Each change counts at once on all mounts.
+// rights is the workload that changes a file's mode, ACL or owner during writes. Each change must take effect at once
+// on all mounts.
 type rights struct {
-	mu      sync.Mutex // of a step
+	mu      sync.Mutex // allows one step at a time
 	granted map[calls.Effect]bool
 }
 
 func newRights(*file, *rand.Rand) workload { return &rights{granted: map[calls.Effect]bool{}} }
 
-// step has the program write without a pause, during two changes. On a read-only mount it calls fstat.
+// step makes two changes of permissions while p writes without a pause. On a read-only mount p calls fstat instead.
 func (r *rights) step(p *program) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,13 +41,13 @@ func (r *rights) step(p *program) error {
 			err = fmt.Errorf("a later call like it: %w", err)
 		}
 	}
-	if p.random.IntN(6) == 0 { // a step is many calls
+	if p.random.IntN(6) == 0 { // end early, since each step makes many calls
 		p.over.Store(true)
 	}
 	return errors.Join(err, <-result)
 }
 
-// change makes one on any mount, and then tries each.
+// change changes the permissions or the owner on a random mount, and then checks another user's access on every mount.
 func (r *rights) change(f *file, random *rand.Rand) error {
 	once := func(on int, row *calls.Row, a calls.Args) (calls.Result, error) {
 		p := f.newProgram(on, random)
@@ -57,7 +58,7 @@ func (r *rights) change(f *file, random *rand.Rand) error {
 	if row == nil {
 		return nil
 	}
-	if r.granted[calls.Own] { // nothing else would show
+	if r.granted[calls.Own] { // while the other user owns the file, only chown changes its access
 		row = f.rows.Draw(random, calls.Own)
 	}
 	r.granted[row.Effect] = !r.granted[row.Effect]

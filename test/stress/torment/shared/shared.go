@@ -1,5 +1,6 @@
-// Package shared has programs on several mounts use one file at the same time, with rows of test/stress/calls. Each workload has
-// a rule by which the right bytes are known without a search for the order of the calls; test/stress/linear does that search.
+// Package shared has programs on several mounts use one file at the same time, with rows of test/stress/calls. Each
+// workload has a rule by which the right bytes are known without a search for the order of the calls;
+// test/stress/linear does that search.
 //
 // test/stress/torment calls Run, which owns all state. A workload's lock comes before that of the trace.
 package shared
@@ -22,7 +23,7 @@ import (
 type workload interface {
 	// step makes some calls of a program, and checks them.
 	step(p *program) error
-	// check judges all bytes from the base on, after the last step.
+	// check verifies the file's contents from file.base on, after the last step.
 	check(content []byte) error
 }
 
@@ -33,11 +34,11 @@ var workloads = map[string]func(*file, *rand.Rand) workload{
 	"blocks": newBlocks, "log": newLog, "locked": newLocked, "rights": newRights,
 }
 
-// file is what the programs have in common.
+// file is the shared file under test, with the state that its programs share.
 type file struct {
 	mounts   []calls.Mount
 	rows     calls.Selection
-	base     int64 // no call touches a byte before it
+	base     int64 // no call touches a byte before this offset
 	programs []*program
 	born     time.Time
 	over     atomic.Bool
@@ -46,8 +47,8 @@ type file struct {
 	trace []string
 }
 
-// Run makes a file that has one of the paths on each mount, tests it, and removes it. It returns the number of calls.
-// The first mount must be writable.
+// Run creates a file, tests it with the named workload, and removes it. mounts has its path on each mount, of which the
+// first must be writable. Run returns the number of calls.
 func Run(name string, mounts []calls.Mount, rows calls.Selection, seed uint64) (int, error) {
 	if workloads[name] == nil {
 		return 0, fmt.Errorf("%q is none of %s", name, Workloads)
@@ -69,7 +70,7 @@ func Run(name string, mounts []calls.Mount, rows calls.Selection, seed uint64) (
 	return len(f.trace), err
 }
 
-// open gives each mount one or two programs, or now and then all to one mount.
+// open creates the file and its programs: one or two on each mount, or now and then all on one mount.
 func (f *file) open(random *rand.Rand) error {
 	if err := os.WriteFile(f.mounts[0].Path, nil, 0o600); err != nil {
 		return err
@@ -102,7 +103,7 @@ func (f *file) run(w workload, steps int) error {
 	return errors.Join(errs...)
 }
 
-// check reads what is stored, and then what the caches of the programs have.
+// check verifies the final contents through each program: first with O_DIRECT, and then through the page cache.
 func (f *file) check(w workload) error {
 	for _, row := range []*calls.Row{calls.Named("read/pread/O_DIRECT"), calls.Common(calls.Read)} {
 		for _, p := range f.programs {
