@@ -29,9 +29,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// load is programs that repeat a step as fast as they can.
+// load is a set of goroutines that each repeat a step as fast as they can.
 type load struct {
-	done atomic.Int64 // what the steps have returned
+	done atomic.Int64 // sum of the amounts that the steps have returned
 	stop func()
 }
 
@@ -55,14 +55,14 @@ func startLoad(t *testing.T, steps ...func(n int) (int, error)) *load {
 	return l
 }
 
-// rate is what the load does in a second, over some time.
+// rate measures for the given time, and returns the amount that the load does per second.
 func (l *load) rate(over time.Duration) float64 {
 	began, before := time.Now(), l.done.Load()
 	time.Sleep(over)
 	return float64(l.done.Load()-before) / time.Since(began).Seconds()
 }
 
-// creates is a step that makes an empty file in a new directory.
+// creates makes a new directory, and returns a step that creates an empty file in it.
 func creates(t *testing.T, dir string) func(int) (int, error) {
 	must(t, os.Mkdir(dir, 0o755))
 	return func(n int) (int, error) { return 1, os.WriteFile(filepath.Join(dir, fmt.Sprint(n)), nil, 0o644) }
@@ -87,8 +87,8 @@ func quantiles(times []time.Duration) string {
 	return fmt.Sprintf("median %v, p99 %v of %d", times[len(times)/2].Round(grain), p99(times).Round(grain), len(times))
 }
 
-// The mount that is measured has dirsync, so each of its creates waits for the master. The others and their programs get
-// only the processor time that is left: on hosts of their own they would take none from it or from the master.
+// The mount that is measured has dirsync, so each of its creates waits for the master. The other mounts and their
+// programs get only idle processor time: on hosts of their own they would take none from it or from the master.
 func TestCreateBesideTwentyMounts(t *testing.T) {
 	if !measuring {
 		t.Skip("make fairness")

@@ -38,7 +38,7 @@ func startTenant(t *testing.T, o rig.Options) tenant {
 	return tenant{c, c.AddCredential(t, wire.CredentialArgs{Name: "t", Path: new("/")})}
 }
 
-// limit sets one of the limits, and takes the others back.
+// limit sets one rate limit of the tenant's credential, and removes the others.
 func (c tenant) limit(t *testing.T, name string, limit uint64) {
 	limits := map[string]uint64{name: limit}
 	c.ChangeCredential(t, wire.CredentialArgs{
@@ -46,7 +46,7 @@ func (c tenant) limit(t *testing.T, name string, limit uint64) {
 	})
 }
 
-// throttled reports whether 'varve top' says so of a limit.
+// throttled reports whether 'varve top' shows the tenant as throttled by the named limit.
 func (c tenant) throttled(t *testing.T, name string) bool {
 	a, err := c.Admin()
 	must(t, err)
@@ -76,7 +76,7 @@ func (c tenant) connect(t *testing.T) *client.Client {
 	return cl
 }
 
-// cleaning is a test whose context has ended.
+// cleaning wraps a test for use during its cleanup, when t.Context has ended.
 type cleaning struct{ *testing.T }
 
 func (cleaning) Context() context.Context { return context.Background() }
@@ -84,7 +84,7 @@ func (cleaning) Context() context.Context { return context.Background() }
 func open(t *testing.T, cl *client.Client, dir inode.Ino, name string) *client.File {
 	_, f, err := cl.Create(t.Context(), wire.Make{Parent: dir, Name: name, Mode: 0o644}, syscall.O_RDWR)
 	must(t, err)
-	t.Cleanup(func() { _ = f.Close() }) // its client may be closed
+	t.Cleanup(func() { _ = f.Close() }) // the file's client may already be closed
 	return f
 }
 
@@ -101,8 +101,8 @@ func expect(ctx context.Context, f *client.File, data []byte) error {
 	return nil
 }
 
-// Two clients together need a second for what a limit allows in one, under the master after the one that has set it.
-// Each has a directory of its own, since a revocation could exempt it.
+// A rate limit holds for two clients together, also after a restart of the master. Each client has a directory of its
+// own, since a revocation could exempt it from the limit.
 func TestLimitsHold(t *testing.T) {
 	const size, files = 2 * mib, 50
 	c, ctx := startTenant(t, rig.Options{LocalServers: true}), t.Context()
@@ -138,7 +138,7 @@ func TestLimitsHold(t *testing.T) {
 	})
 }
 
-// Under its limit the tenant would need minutes to give the file back.
+// A rate limit does not delay a revocation, although at that rate the tenant would need minutes to give up the file.
 func TestLimitDelaysNoRevocation(t *testing.T) {
 	data := bytes.Repeat([]byte("12345678"), 3*mib)
 	for _, name := range []string{"write", "read"} {
@@ -166,7 +166,7 @@ func TestLimitDelaysNoRevocation(t *testing.T) {
 	}
 }
 
-// A client that is closed writes what it has accepted, however long its limit makes that take.
+// Closing a client writes all data that it has accepted, however long that takes under its rate limit.
 func TestLimitLosesNothingAtClose(t *testing.T) {
 	c, data := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), bytes.Repeat([]byte("12345678"), mib/4)
 	c.limit(t, "write", mib)
@@ -179,7 +179,8 @@ func TestLimitLosesNothingAtClose(t *testing.T) {
 	must(t, expect(t.Context(), open(t, c.Client(t), inode.Root, "file"), data))
 }
 
-// So does a mount that is ended under a program, with the pages of a mapping. They take longer than it waits otherwise.
+// A mount that is stopped while in use writes the dirty pages of a mapping, even if its rate limit makes that take
+// longer than it would otherwise wait.
 func TestLimitLosesNoMappedPages(t *testing.T) {
 	t.Parallel()
 	c, data := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), bytes.Repeat([]byte("12345678"), mib/4)
@@ -192,7 +193,7 @@ func TestLimitLosesNoMappedPages(t *testing.T) {
 	must(t, err)
 	defer syscall.Munmap(pages)
 	copy(pages, data)
-	c.limit(t, "write", wire.LeastByteRate) // only now, or the stores would have waited for it
+	c.limit(t, "write", wire.LeastByteRate) // only now, or the stores would have been throttled
 	m.Stop()
 	must(t, expect(t.Context(), open(t, c.Client(t), inode.Root, "file"), data))
 }
@@ -207,7 +208,7 @@ func (e expiring) Err() error {
 	return nil
 }
 
-// A limit that arrives while a mount is ending gives it time, too.
+// A rate limit that arrives while a mount is ending still extends the mount's deadline for writing its data.
 func TestLateLimitIsOutlasted(t *testing.T) {
 	t.Parallel()
 	c := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true})
@@ -225,7 +226,8 @@ func TestLateLimitIsOutlasted(t *testing.T) {
 	}
 }
 
-// The kernel keeps no more dirty pages than a limit lets a mount write during a shutdown, and as many as before without it.
+// Under a write limit, the kernel keeps no more dirty pages than the mount can write during a shutdown. Removing the
+// limit restores the default.
 func TestLimitBoundsMappedPages(t *testing.T) {
 	t.Parallel()
 	c := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true})
@@ -249,7 +251,8 @@ func TestLimitBoundsMappedPages(t *testing.T) {
 	}
 }
 
-// That bound stays while there is no master, or programs would fill the memory with pages during a failover.
+// The bound on a limited mount's dirty pages stays while there is no master. Otherwise programs would fill the memory
+// with pages during a failover.
 func TestLimitOutlastsTheConnection(t *testing.T) {
 	t.Parallel()
 	c := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true})
@@ -265,7 +268,8 @@ func TestLimitOutlastsTheConnection(t *testing.T) {
 	}
 }
 
-// The end of a file that is being written comes from its writer, past the chunkservers.
+// The read limit also holds for the end of a file that is being written, which comes from the writer and not from the
+// chunkservers.
 func TestLimitHoldsBesideAWriter(t *testing.T) {
 	c, ctx := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), t.Context()
 	c.limit(t, "read", mib)
@@ -289,7 +293,7 @@ func TestLimitHoldsBesideAWriter(t *testing.T) {
 	}
 }
 
-// A job is what the programs of a mount do against a limit.
+// A job is a workload that the programs of a mount run against a rate limit.
 type job struct {
 	name, limit string
 	rate        uint64
@@ -304,10 +308,10 @@ var jobs = []job{
 	{"creates", "ops", 500, func(t *testing.T, path string) func(int) (int, error) { return creates(t, path+".d") }},
 }
 
-// streamLength is more than a stream gets through under its limit.
+// streamLength is the length of a job's file: more than the job can read or write under its rate limit.
 const streamLength = 256 * mib
 
-// stream goes through a file, or with O_DIRECT anywhere in it.
+// stream returns a job's steps that write or read a file sequentially. Reads with O_DIRECT go to random offsets.
 func stream(flags, size int) func(*testing.T, string) func(int) (int, error) {
 	return func(t *testing.T, path string) func(int) (int, error) {
 		f, err := os.OpenFile(path, flags|os.O_CREATE, 0o644)
@@ -326,8 +330,8 @@ func stream(flags, size int) func(*testing.T, string) func(int) (int, error) {
 	}
 }
 
-// Three mounts work on three chunkservers. The rates are those that programs see, in the ten seconds that begin two
-// after the limit was lowered. Meanwhile another tenant reads what the first mount writes, and lists its directory.
+// Three mounts work on three chunkservers. The rates are those that programs see, from 2 to 12 s after the limit was
+// lowered. Meanwhile another tenant reads what the first mount writes, and lists its directory.
 func TestLimitsAreMet(t *testing.T) {
 	if !measuring {
 		t.Skip("make fairness")

@@ -27,7 +27,7 @@ func (s *s3Site) cutPowerAfter(g *s3Gateway, role string, request func() error) 
 	s.t.Helper()
 	signal := func(pids []int, sig syscall.Signal) {
 		for _, pid := range pids {
-			_ = syscall.Kill(pid, sig) // it may have ended
+			_ = syscall.Kill(pid, sig) // the process may have ended
 		}
 	}
 	all, servers := append(s.Processes(g.dir), s.Processes("")...), s.Processes(role)
@@ -44,8 +44,8 @@ func (s *s3Site) cutPowerAfter(g *s3Gateway, role string, request func() error) 
 	return s.serve(dir)
 }
 
-// beginPut sends the first half of an object, and waits until the gateway writes it. The result comes after the rest, or
-// after an error in its place.
+// beginPut sends the first half of an object, and waits until the gateway writes it. finish sends the rest, or aborts
+// the body if failure is not nil, and returns the request's result.
 func (s *s3Site) beginPut(g *s3Gateway, path string) (finish func(failure error) error) {
 	s.t.Helper()
 	half := []byte(strings.Repeat("new ", 75_000)) // below what a mount sends at once
@@ -60,7 +60,7 @@ func (s *s3Site) beginPut(g *s3Gateway, path string) (finish func(failure error)
 	s.must(g.Await("the gateway writes", func() bool { return g.writing() > before }))
 	return func(failure error) error {
 		if failure == nil {
-			_, _ = feed.Write(half) // the result has the error
+			_, _ = feed.Write(half) // the request's result reports any error
 		}
 		feed.CloseWithError(failure)
 		return <-result
@@ -111,7 +111,8 @@ func TestS3PowerCut(t *testing.T) {
 	s.wantObject(g, bucket+"/dir/new", "replaced")
 }
 
-// TestS3PowerCutAfterDelete needs dirsync: after its first changes the mount has the bucket to itself.
+// TestS3PowerCutAfterDelete checks that an answered DELETE survives a power cut. That needs dirsync: after its first
+// changes the mount is the bucket's only user, and would remove files by async operations.
 func TestS3PowerCutAfterDelete(t *testing.T) {
 	s, g := startS3(t)
 	remove := func(key string) error {
@@ -145,7 +146,8 @@ func TestS3Interrupted(t *testing.T) {
 	}
 }
 
-// holdBack runs a request for bucket/key until the gateway has written the object, and waits for the lock to publish it.
+// holdBack starts a request for bucket/key, and holds the gateway's lock so that the object is written but not yet
+// published. finish releases the lock, and returns the request's result.
 func (s *s3Site) holdBack(g *s3Gateway, request func() error) (finish func() error) {
 	s.t.Helper()
 	s.must(g.Put(bucket+"/key", nil, nil))

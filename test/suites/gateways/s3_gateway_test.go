@@ -25,15 +25,15 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// s3Site is a site that is set up as the page on S3 says, with the user alice and her bucket.
+// s3Site is a site that is set up as the manual's page on S3 says, with the user alice and her bucket.
 type s3Site struct {
-	ignoresFilter bool // as a systemd without seccomp does
+	ignoresFilter bool // skips SystemCallFilter, as a systemd without seccomp does
 
 	*site
 	gateways int // started so far
 }
 
-// s3Gateway is a host with a mount and the service. Its client is alice.
+// s3Gateway imitates a host with a mount and the S3 service. Its S3 client is the user alice.
 type s3Gateway struct {
 	s3client.Client
 	*process.Process
@@ -56,14 +56,14 @@ func startS3(t *testing.T) (*s3Site, *s3Gateway) {
 	return s, g
 }
 
-// localize replaces the paths of the manual.
+// localize replaces the manual's paths in text by those of the test.
 func (s *s3Site) localize(text string) string {
 	return strings.NewReplacer("/mnt/varve", s.mnt, "/etc/varve", s.work, "/usr/local/bin", s.work).Replace(text)
 }
 
 func (s *s3Site) recipe(word string) string { return s.localize(recipe(s.t, "operating/s3.md", word)) }
 
-// unit has the values of a key of the service, for a mount on dir.
+// unit returns the values of a key in varve-s3.service, adapted to a mount on dir.
 func (s *s3Site) unit(key, dir string) (values []string) {
 	s.t.Helper()
 	text, err := os.ReadFile(filepath.Join(testbed.Source, "packaging/systemd/varve-s3.service"))
@@ -74,7 +74,7 @@ func (s *s3Site) unit(key, dir string) (values []string) {
 	return values
 }
 
-// command is a line of the service as systemd would run it.
+// command turns a command line of varve-s3.service into a command, as systemd would run it.
 func (s *s3Site) command(line, dir string) *exec.Cmd {
 	s.t.Helper()
 	cmd := exec.Command("/bin/sh", "-c", "exec "+line)
@@ -120,19 +120,19 @@ func execWithoutFtruncate(args []string) error {
 	return unix.Exec(args[0], args, os.Environ())
 }
 
-// gateway boots a host.
+// gateway starts a new mount and an S3 gateway on it, as the boot of a gateway's host would.
 func (s *s3Site) gateway(name string) *s3Gateway {
 	s.t.Helper()
 	return s.serve(s.mountByFstab(name))
 }
 
-// mountByFstab mounts with the options of the page's line.
+// mountByFstab mounts with the options of the fstab line in the manual's page on S3.
 func (s *s3Site) mountByFstab(name string) (dir string) {
 	s.t.Helper()
 	return s.mount(name, "-o", strings.Fields(s.recipe("credential="))[3])
 }
 
-// serve starts the service on a port of its own.
+// serve starts an S3 gateway for the mount on dir, on a port of its own.
 func (s *s3Site) serve(dir string) *s3Gateway {
 	s.t.Helper()
 	g := &s3Gateway{dir: dir}
@@ -157,7 +157,8 @@ func (s *s3Site) serve(dir string) *s3Gateway {
 	return g
 }
 
-// clients begins a script in which aws, rclone (as gw:) and restic are alice. $B is her bucket on the site's mount.
+// clients returns the start of a script in which aws, rclone (remote gw:) and restic act as alice. $B is her bucket on
+// the site's mount.
 func (g *s3Gateway) clients() string {
 	return fmt.Sprintf(`unset AWS_CA_BUNDLE
 		export URL=%s AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s AWS_DEFAULT_REGION=us-east-1

@@ -19,7 +19,8 @@ import (
 	"github.com/varvefs/varve/test/rig/process"
 )
 
-// s3Jobs are repeated with a number $N. Only restic cannot be kept from repeating a request, but it says so.
+// s3Jobs has a script for each S3 client, which is run repeatedly with a new number $N. Only restic cannot be kept from
+// retrying a request, but it reports its retries.
 var s3Jobs = map[string]string{
 	"aws": `aws s3 sync --quiet tree s3://backups/aws$N; diff -r tree $B/aws$N
 		aws s3 cp --quiet s3://backups/aws$N/large s3://backups/aws$N/copy
@@ -207,7 +208,7 @@ func TestS3Confinement(t *testing.T) {
 }
 
 // Current SDKs send a checksum after the object. The gateway answers without reading the end of such a request, so it
-// must not take that for the next one.
+// must close the connection, or it would take the rest for the next request.
 func TestS3TrailingChecksum(t *testing.T) {
 	s, g := startS3(t)
 	req, err := http.NewRequest(http.MethodPut, g.URL+bucket+"/key", strings.NewReader("1\r\nx\r\n0\r\nx-amz-checksum-crc32:jNwWgw==\r\n\r\n"))

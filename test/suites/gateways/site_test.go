@@ -127,8 +127,8 @@ func (s *site) failover() {
 	s.must(s.Await(time.Minute, "another master leads", func() bool { return s.leader().Epoch > old.Epoch }))
 }
 
-// script is a command of bash in work. Its varve knows the cluster, and $M is mnt. A command behind fails ends it by
-// succeeding.
+// script returns a bash command that runs in s.work. There varve is configured for the cluster, and $M is s.mnt. "fails
+// COMMAND" ends the script if COMMAND succeeds.
 func (s *site) script(ctx context.Context, text string) *exec.Cmd {
 	const words = `trap 'echo "this failed: $BASH_COMMAND" >&2' ERR; fails() { ! "$@"; }
 		varve() { command varve "$@" --config "$CONFIG"; }` + "\n"
@@ -151,7 +151,7 @@ func (s *site) sh(text string) string {
 	return string(out)
 }
 
-// recipe is the first block of code that has a word, on a page of the manual such as operating/nfs.md.
+// recipe returns the first code block that contains word, on a page of the manual such as operating/nfs.md.
 func recipe(t *testing.T, page, word string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(testbed.Source, "docs", page))

@@ -23,12 +23,13 @@ import (
 // samba is an smbd with the manual's configuration. Its users are daemon, who owns the share, and bin.
 type samba struct {
 	*site
-	root string // for /mnt/varve
+	root string // stands in for the manual's /mnt/varve
 	conf string
 	port int
 }
 
-// startSamba serves a mount of its own, so that $M is that of another host. The lines are added to the share.
+// startSamba starts smbd on a mount of its own, so that $M acts as another host's mount. lines are added to the share's
+// configuration.
 func startSamba(t *testing.T, lines ...string) samba {
 	s := startSite(t)
 	s.sh(`varve client add smb --path / --out smb.credential`)
@@ -57,7 +58,7 @@ func (s *site) samba(root string, port int, lines ...string) samba {
 	return b
 }
 
-// words defines smb COMMANDS [USER] for a script, and $P, the share's directory on the other mount.
+// words returns shell definitions: smb COMMANDS [USER], and $P, the share's directory on the other mount.
 func (b samba) words() string {
 	return fmt.Sprintf(`P=$M/projects; share="-s %s //127.0.0.1/projects"
 		smb() { smbclient $share -p %d -U "${2:-daemon}%%secret" -c "$1"; }`+"\n", b.conf, b.port)
@@ -73,7 +74,7 @@ func (b samba) dial() *smbConn {
 	return b.dialSMB(b.port, "projects")
 }
 
-// linux opens a file of the share on the other mount.
+// linux opens a file of the share directly, on the mount that smbd does not use.
 func (b samba) linux(name string) *os.File {
 	b.t.Helper()
 	f, err := os.OpenFile(filepath.Join(b.mnt, "projects", name), os.O_RDWR, 0)

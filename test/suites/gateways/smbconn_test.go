@@ -43,7 +43,7 @@ const (
 	smbOplockBreak  smbCommand = 18
 )
 
-// shareMode says what an open file allows others.
+// shareMode says which access an open file allows to other opens.
 type shareMode uint32
 
 const (
@@ -63,8 +63,8 @@ type smbConn struct {
 	message, session uint64
 	tree             uint32
 
-	leases bool // the server offers them
-	breaks int  // of oplocks, that have arrived
+	leases bool // the server offers SMB leases
+	breaks int  // number of oplock breaks received
 }
 
 func (s *site) dialSMB(port int, share string) *smbConn {
@@ -126,7 +126,7 @@ func smbBody(size uint16) []byte {
 	return body
 }
 
-// withBuffer appends a buffer, whose offset and length belong at a place of the body.
+// withBuffer appends buffer to an SMB body, and stores the buffer's offset and length at body[at:].
 func withBuffer(body []byte, at int, buffer []byte) []byte {
 	le.PutUint16(body[at:], uint16(smbHeader+len(body)))
 	le.PutUint16(body[at+2:], uint16(len(buffer)))
@@ -140,7 +140,7 @@ func wide(text string) (b []byte) {
 	return b
 }
 
-// call returns the body of the reply.
+// call sends an SMB request, and returns the body of the reply.
 func (c *smbConn) call(command smbCommand, body []byte) ([]byte, error) {
 	c.s.t.Helper()
 	head := make([]byte, smbHeader)
@@ -182,7 +182,7 @@ func (c *smbConn) receive() []byte {
 	return message
 }
 
-// smbFile is open for reading and writing.
+// smbFile is a file that is open over SMB for reading and writing.
 type smbFile struct {
 	*smbConn
 	id     []byte
@@ -210,7 +210,7 @@ func (c *smbConn) open(name string) smbFile {
 	return f
 }
 
-// body makes one that has the file's ID at a place.
+// body returns a request body of the given size, with the file's ID at offset at.
 func (f smbFile) body(size uint16, at int) []byte {
 	body := smbBody(size)
 	copy(body[at:], f.id)
@@ -244,7 +244,7 @@ const (
 
 func (f smbFile) lock(how lockFlags, offset, length uint64) error {
 	body := f.body(48, 8)
-	body[2] = 1 // ranges
+	body[2] = 1 // number of ranges
 	le.PutUint64(body[24:], offset)
 	le.PutUint64(body[32:], length)
 	le.PutUint32(body[40:], uint32(how))

@@ -19,7 +19,7 @@ import (
 	"github.com/varvefs/varve/test/rig/plan"
 )
 
-// pathModel is a path that exists or does not.
+// pathModel is porcupine's model of one path, which either exists or does not.
 var pathModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byPath := map[int][]porcupine.Operation{}
@@ -47,9 +47,8 @@ var pathModel = porcupine.Model{
 	Equal: func(a, b any) bool { return a == b },
 }
 
-// linearizable checks the load's history. Of an operation with unknown outcome
-// nothing is known but that it did not happen before its call; the model lets it
-// happen at any time after, or at the end, which is as good as never.
+// linearizable checks that the load's history is linearizable. An operation with an unknown outcome may take effect at
+// any time after its call, including at the very end, which equals never.
 func linearizable(history []event, limit time.Duration) error {
 	var ops []porcupine.Operation
 	unknown := 0
@@ -73,7 +72,7 @@ func linearizable(history []event, limit time.Duration) error {
 	return nil
 }
 
-// conserved checks that every token is in exactly one of the two directories.
+// conserved checks that each token file, which the load moves between two directories, is in exactly one of them.
 func conserved(mount string) error {
 	count := map[string]int{}
 	for _, d := range []string{"a", "b"} {
@@ -95,7 +94,7 @@ func conserved(mount string) error {
 
 var leadingLine = regexp.MustCompile(`msg=leading epoch=(\d+)`)
 
-// oneServerPerEpoch reads in the masters' logs who served which epoch.
+// oneServerPerEpoch checks in the masters' logs that each epoch had only one leader, and returns the number of epochs.
 func oneServerPerEpoch(dir string) (epochs int, err error) {
 	who := map[string]string{}
 	for _, host := range []string{"master1", "master2"} {
@@ -116,7 +115,7 @@ func oneServerPerEpoch(dir string) (epochs int, err error) {
 	return len(who), nil
 }
 
-// watcher samples who has the virtual address, every 10 ms.
+// watcher samples every 10 ms which hosts have the virtual address.
 type watcher struct {
 	plan *plan.Plan
 	stop chan struct{}
@@ -125,8 +124,8 @@ type watcher struct {
 	mu       sync.Mutex
 	routes   map[string]*netlink.Handle
 	now      []string
-	both     time.Time     // since when two hosts have it
-	worst    time.Duration // longest time that two had it
+	both     time.Time     // since when two hosts have had the address
+	worst    time.Duration // longest time for which two hosts had the address
 	overlaps int
 }
 
@@ -139,7 +138,7 @@ func watch(p *plan.Plan) *watcher {
 	return w
 }
 
-// attach begins to look at a host, also again after it was switched on.
+// attach starts sampling a host. Call it again after the host was switched on.
 func (w *watcher) attach(h *lan.Host) {
 	var route *netlink.Handle
 	if err := h.Do(func() (err error) { route, err = netlink.NewHandle(unix.NETLINK_ROUTE); return }); err != nil {
@@ -194,7 +193,8 @@ func (w *watcher) sample() {
 	}
 }
 
-// take gives the longest overlap since the last call.
+// take returns the longest time for which two hosts had the virtual address since the last call, and how often two had
+// it.
 func (w *watcher) take() (worst time.Duration, overlaps int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/varvefs/varve/test/rig/plan"
 )
 
-// What is done to the disks of voters. Each has one of its own, a small file
-// system in a file (plan.Options.Disk).
+// This file has the faults that damage the disks of voters. Each voter has its own disk, a small file system in a file
+// (plan.Options.Disk).
 
 // masterDir is where a master keeps its changelog.
 const masterDir = "/var/lib/varve/master"
@@ -28,7 +28,7 @@ func (n *nemesis) replaced(host string) error {
 	return n.Await(patience, "another master than "+host+" leads", func() bool { return n.elsewhere(host) })
 }
 
-// elsewhere says whether another master than host has the address.
+// elsewhere reports whether a master other than host has the virtual address.
 func (n *nemesis) elsewhere(host string) bool {
 	now := n.watch.holders()
 	return now != host && (now == "master1" || now == "master2")
@@ -45,9 +45,9 @@ func (n *nemesis) freeze(host string) error {
 	return errors.Join(err, thaw)
 }
 
-// fill takes all room of a master's disk until it no longer leads. Its journal has the
-// rest of a file and another one in reserve, up to 8,000 frames of 4 KiB, which the load
-// has to fill first: on a starved machine that takes more than a minute.
+// fill fills a master's disk, and waits until that master no longer leads. Its journal has the rest of a file and
+// another one in reserve, up to 8,000 frames of 4 KiB, which the load has to fill first: on a starved machine that
+// takes more than a minute.
 func (n *nemesis) fill(host string) error {
 	h := n.Hosts[host]
 	const ballast = masterDir + "/ballast"
@@ -58,8 +58,7 @@ func (n *nemesis) fill(host string) error {
 	return errors.Join(err, os.Remove(h.Root()+ballast))
 }
 
-// cutTail stops a standby and takes the last pages off its changelog, as a disk
-// that had not kept what it was told to sync.
+// cutTail stops a standby and cuts the last pages off its changelog, like a disk that has lost synced data.
 func (n *nemesis) cutTail(host string) error {
 	n.master(host).Kill()
 	files, _ := filepath.Glob(n.Hosts[host].Root() + masterDir + "/log/*.wal")
@@ -89,8 +88,8 @@ func (n *nemesis) cutTail(host string) error {
 	return fmt.Errorf("no file of the changelog of %s has %d frames", host, most)
 }
 
-// wipe empties a standby's directory, sees that it is not taken for the voter
-// that it was, adds it anew as the documents say, and has it lead.
+// wipe empties a standby's directory, and checks that the others notice the lost log. It then adds the standby as a new
+// voter, as the manual says, and makes it the leader.
 func (n *nemesis) wipe(active, host string) error {
 	n.master(host).Kill()
 	ignored := n.count("a voter has lost its log")
@@ -128,9 +127,9 @@ func (n *nemesis) wipe(active, host string) error {
 	}); err != nil {
 		return err
 	}
-	// A leader that has seen all this hands over to the new one like to any other.
+	// The leader that has seen the old voter's loss must hand over to the new voter as to any other.
 	var errs error
-	for range 3 { // on a starved machine the new one may give it back
+	for range 3 { // on an overloaded machine the new leader may lose its role again
 		_, order := n.Varve(plan.Operator, "master", "handover")
 		err := n.Await(patience/4, "the new voter leads", func() bool { return n.elsewhere(active) })
 		if err == nil {
@@ -160,7 +159,7 @@ func (n *nemesis) voters() ([]voterStatus, error) {
 	return st.Masters, json.Unmarshal([]byte(out), &st)
 }
 
-// number is a host's among the voters.
+// number returns the voter ID of a host.
 func (n *nemesis) number(host string) (uint64, error) {
 	list, err := n.voters()
 	for _, v := range list {
@@ -171,7 +170,7 @@ func (n *nemesis) number(host string) (uint64, error) {
 	return 0, fmt.Errorf("no voter is on %s: %+v, %w", host, list, err)
 }
 
-// epoch is the one in which a master leads.
+// epoch returns the epoch of the current leader.
 func (n *nemesis) epoch() (uint64, error) {
 	list, err := n.voters()
 	for _, v := range list {
@@ -182,7 +181,7 @@ func (n *nemesis) epoch() (uint64, error) {
 	return 0, fmt.Errorf("nobody leads: %+v, %w", list, err)
 }
 
-// count counts the lines of all logs that have text.
+// count counts the lines that contain text, in all logs.
 func (n *nemesis) count(text string) (lines int) {
 	logs, _ := filepath.Glob(filepath.Join(n.Dir, "*.log"))
 	for _, name := range logs {
@@ -192,7 +191,8 @@ func (n *nemesis) count(text string) (lines int) {
 	return lines
 }
 
-// helper runs this binary on a host as what the variable makes of it.
+// helper runs the test binary on a host, and waits for it. The environment variable selects what it does, and has order
+// as JSON.
 func (n *nemesis) helper(host, variable string, order any) error {
 	text, err := json.Marshal(order)
 	if err != nil {

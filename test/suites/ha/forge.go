@@ -17,20 +17,20 @@ import (
 	"github.com/varvefs/varve/gossip"
 )
 
-// forgeVariable makes the test binary a host that lies to the voters' gossip.
+// forgeVariable is the environment variable that makes the test binary send forged gossip to the voters.
 const forgeVariable = "VARVE_HA_FORGE"
 
-// forgery is what it is told.
+// forgery is the configuration of the process that sends forged gossip.
 type forgery struct {
 	Key     []byte
 	Cluster string
-	Voters  []string // HOST:PORT of their gossip
-	Names   []string // node ids that are called dead
+	Voters  []string // HOST:PORT of each voter's gossip
+	Names   []string // node IDs to declare dead
 	Length  time.Duration
 }
 
-// runForgery sends lies for a while: noise, the death of every voter under the
-// cluster's own key, and obituaries of terms that are over or never were.
+// runForgery sends forged messages for a while: noise, gossip under the real cluster key that declares each voter dead,
+// and false notices of a leader's death.
 func runForgery(text string) error {
 	var f forgery
 	if err := json.Unmarshal([]byte(text), &f); err != nil {
@@ -53,13 +53,13 @@ func runForgery(text string) error {
 			c.Close()
 			f.buryAlive(addr, uint64(i))
 		}
-		time.Sleep(20 * time.Millisecond) // the pace of the lies
+		time.Sleep(20 * time.Millisecond) // paces the forged messages
 	}
 	return nil
 }
 
-// buryAlive sends obituaries: of terms long ago and of the far future, and one
-// with another key.
+// buryAlive sends false notices that each voter has died as leader: for term 0 under the cluster key, and for term n
+// under a wrong key.
 func (f *forgery) buryAlive(addr string, n uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -69,8 +69,8 @@ func (f *forgery) buryAlive(addr string, n uint64) {
 	}
 }
 
-// deadMessage is memberlist's word that a node is dead, as a member would send
-// it: label, version of the encryption, nonce, and the message under AES-GCM.
+// deadMessage returns memberlist's message that a node is dead, as a member would send it: label, version of the
+// encryption, nonce, and the message under AES-GCM.
 func deadMessage(clusterKey []byte, label, name string, incarnation uint32) []byte {
 	const hasLabel, dead, version = 244, 5, 1
 	text := func(b []byte, s string) []byte { return append(append(b, 0xa0|byte(len(s))), s...) } // up to 31 bytes
@@ -97,8 +97,8 @@ func deadMessage(clusterKey []byte, label, name string, incarnation uint32) []by
 	return seal.Seal(out, nonce, m, []byte(label))
 }
 
-// forge lets a host lie to all voters, and fails if anybody acts on it. That the
-// lies are well made is TestForgery's business.
+// forge has a host send forged messages to all voters, and fails if a voter acts on them. TestForgery checks that the
+// forged gossip is well-formed.
 func (n *nemesis) forge() error {
 	f := forgery{Key: n.Key, Cluster: "varve", Length: 4 * time.Second}
 	for host, dir := range map[string]string{"master1": "master", "master2": "master", metalogger: metalogger} {

@@ -26,7 +26,7 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// lengthVariable is how long TestLong runs, as a Go duration; empty: not at all.
+// lengthVariable is the environment variable with the duration of TestLong. If it is empty, the test does not run.
 const lengthVariable = "VARVE_HA"
 
 func TestMain(m *testing.M) {
@@ -42,19 +42,20 @@ func TestMain(m *testing.M) {
 	os.Exit(testbed.Main(m, "TestUpgrade"))
 }
 
-// arena is a running plan with two mounts.
+// arena is a running six-machine deployment with two mounts.
 type arena struct {
 	*nemesis
 	t *testing.T
-	n int // of rounds
+	n int // number of rounds so far
 
-	excused string // what the logs have of a known fault of a release
+	excused string // log text of a release's known fault, which does not fail the test
 }
 
-// today stands for this version where a release is asked for.
+// today is the release name that selects the version under test.
 const today = ""
 
-// launch starts the plan of a release. disk is the size of the voters' disks in bytes, 0: they are on the host's.
+// launch starts the six-machine deployment with a release. disk is the size in bytes of each voter's own disk, or 0 for
+// none.
 func launch(t *testing.T, release string, disk int64) *plan.Plan {
 	t.Helper()
 	process.NeedFuse(t)
@@ -109,8 +110,8 @@ func start(t *testing.T, release string) *arena {
 	return a
 }
 
-// active waits until one master has the address and all voters are there, and
-// gives the hosts of leader and standby.
+// active waits until one master has the virtual address and all voters are up, and returns the hosts of leader and
+// standby.
 func (a *arena) active() (active, standby string) {
 	a.t.Helper()
 	err := a.Await(2*time.Minute, "one holder of the virtual address, and all voters", func() bool {
@@ -138,13 +139,13 @@ func (a *arena) active() (active, standby string) {
 	return active, map[string]string{"master1": "master2", "master2": "master1"}[active]
 }
 
-// load is what works on the mounts during a round.
+// load is the processes that work on the mounts during a round.
 type load struct {
 	a               *arena
 	home            string
 	changes, fights *process.Process
 	record, history string
-	stop            string // file that ends the fights
+	stop            string // creating this file ends the workers of runLoad
 }
 
 func (a *arena) load() *load {
@@ -170,8 +171,8 @@ func (a *arena) load() *load {
 	}
 	fights := exec.Command(os.Args[0])
 	fights.Env = append(os.Environ(), loadVariable+"="+string(order))
-	// Its directories are synced part of the time: a mount that is alone in one
-	// goes ahead of the changelog otherwise, and does not notice who leads.
+	// The load syncs its directories part of the time. Otherwise a mount that is alone in a directory uses async
+	// operations, and does not notice a change of leader.
 	changes := exec.Command(a.Program, "perf", "failover", "--dir", at+"/load", "--record", l.record,
 		"--pace", pace, "--workers", "2", "--sync", "3", "--duration", "1h")
 	l.fights, l.changes = a.onClient("fights", fights), a.onClient("changes", changes)
@@ -187,7 +188,7 @@ func (a *arena) onClient(name string, cmd *exec.Cmd) *process.Process {
 	return p
 }
 
-// proceeds waits until many more changes are made.
+// proceeds waits until the load has made many more changes.
 func (l *load) proceeds() {
 	t := l.a.t
 	t.Helper()
@@ -229,7 +230,7 @@ func (l *load) end() *perf.FailoverRecord {
 	return r
 }
 
-// round runs the load, strikes once, and checks everything.
+// round runs the load, injects one fault, and checks the results.
 func (a *arena) round(f fault) {
 	t := a.t
 	t.Helper()
@@ -250,8 +251,8 @@ func (a *arena) round(f fault) {
 	r := l.end()
 	a.check(f, l.home, l.record, l.history)
 	overlap, overlaps := a.watch.take()
-	limit := 50 * time.Millisecond        // of the sampling
-	if f.overlap || !latency.Enforced() { // load, too, can keep a leader from running
+	limit := 50 * time.Millisecond        // allows for the watcher's sampling
+	if f.overlap || !latency.Enforced() { // a busy machine, too, can keep a leader from running
 		limit = kernelLifetime
 	}
 	if overlap > limit && f.name != byHandName {
@@ -269,7 +270,7 @@ func (a *arena) round(f fault) {
 	}
 }
 
-// check looks at what is left of the round's load, through the other mount.
+// check verifies the files that the round's load has left, through the other mount.
 func (a *arena) check(f fault, home, record, history string) {
 	t := a.t
 	t.Helper()
@@ -305,7 +306,7 @@ func (a *arena) check(f fault, home, record, history string) {
 	}
 }
 
-// A few of the faults, in every run of the tests.
+// TestShort injects a few of the faults, in every run of the tests.
 func TestShort(t *testing.T) {
 	a := start(t, today)
 	for _, f := range faults {
@@ -315,7 +316,7 @@ func TestShort(t *testing.T) {
 	}
 }
 
-// All of them, again and again, in an order that a seed repeats.
+// TestLong injects all faults repeatedly, in an order that the seed determines.
 func TestLong(t *testing.T) { seeds.Run(t, testLong) }
 
 func testLong(t *testing.T, seed uint64) {
@@ -338,7 +339,7 @@ func testLong(t *testing.T, seed uint64) {
 	t.Logf("%d rounds, %d epochs, %v", a.n, n, err)
 }
 
-// The checkers find what they look for.
+// The checks of this package detect the violations that they are meant to find.
 func TestCheckers(t *testing.T) {
 	good := []event{{Worker: 0, Kind: opCreate, Out: outYes, Call: 0, Return: 10}, {Worker: 1, Kind: opCreate, Out: outNo, Call: 20, Return: 30},
 		{Worker: 0, Kind: opRemove, Out: outUnknown, Call: 40, Return: 50}, {Worker: 1, Kind: opLook, Out: outYes, Call: 60, Return: 70}, {Worker: 1, Kind: opLook, Out: outNo, Call: 80, Return: 90}}
@@ -377,7 +378,7 @@ func TestCheckers(t *testing.T) {
 	}
 }
 
-// The lies are so well made that memberlist believes them of others, and objects to its own.
+// A forged deadMessage is well-formed: memberlist accepts it, and refutes the report of its own death.
 func TestForgery(t *testing.T) {
 	var said lockedText
 	key := []byte("the key of this test, 32 bytes..")

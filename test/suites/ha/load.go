@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// loadVariable makes the test binary a load.
+// loadVariable is the environment variable that makes the test binary run the load.
 const loadVariable = "VARVE_HA_LOAD"
 
-// loadOrder is what the load is told.
+// loadOrder is the configuration of the load's process.
 type loadOrder struct {
 	Mounts  []string // of one file system; workers are spread over them
 	Out     string   // file for the history
-	Stop    string   // it ends when this file is there
+	Stop    string   // the load ends when this file exists
 	Workers int
 	Seed    uint64
 	Pause   time.Duration // of a worker between two operations
@@ -34,8 +34,8 @@ const (
 
 // Outcomes. An operation with any other error may have happened or not.
 const (
-	outYes = iota // created, removed, there
-	outNo         // was there, was not there, not there
+	outYes = iota // create: created; remove: removed; lookup: exists
+	outNo         // create: existed already; remove and lookup: did not exist
 	outUnknown
 )
 
@@ -46,8 +46,8 @@ type event struct {
 }
 
 const (
-	paths  = 6  // that the workers fight for
-	tokens = 20 // that are moved between two directories
+	paths  = 6  // number of paths for which the workers compete
+	tokens = 20 // number of files that are moved between two directories
 )
 
 // runLoad is the load's main function.
@@ -88,8 +88,8 @@ func runLoad(text string) error {
 	return os.WriteFile(o.Out, b, 0o644)
 }
 
-// fight is one worker: it makes, removes and looks at paths that all the others
-// use too, and moves tokens.
+// fight is one worker of the load. It creates, removes and looks up paths that all other workers use too, and moves
+// token files.
 func fight(o *loadOrder, w int, begin time.Time) (part []event) {
 	mount := o.Mounts[w%len(o.Mounts)]
 	r := rand.New(rand.NewPCG(o.Seed, uint64(w)))
@@ -103,7 +103,7 @@ func fight(o *loadOrder, w int, begin time.Time) (part []event) {
 			if r.IntN(2) == 0 {
 				from, to = to, from
 			}
-			// Whoever comes second finds nothing: no error of interest.
+			// The rename fails if another worker has moved the token first, which is expected.
 			_ = os.Rename(filepath.Join(mount, from, token), filepath.Join(mount, to, token))
 			continue
 		}

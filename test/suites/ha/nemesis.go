@@ -14,28 +14,28 @@ import (
 	"github.com/varvefs/varve/test/rig/process"
 )
 
-// fault is one thing that goes wrong.
+// fault is one kind of failure that the tests inject.
 type fault struct {
 	name  string
-	short bool // part of the short round
-	// overlap allows two hosts to have the virtual address as long as the
-	// kernel's lifetime: the old one could not be reached, or not run.
+	short bool // TestShort injects it, too
+	// overlap allows two hosts to have the virtual address for up to kernelLifetime, because the old leader is
+	// unreachable or cannot run.
 	overlap bool
 	disk    bool // voters must have disks of their own
-	// strike does it and undoes it; active is the host that leads when it begins.
+	// strike injects the fault and undoes it. active is the host that leads at the start.
 	strike func(n *nemesis, active, standby string) error
 }
 
-// nemesis carries faults out.
+// nemesis injects the faults.
 type nemesis struct {
 	*plan.Plan
 	watch *watcher
-	// newest is the highest number that a voter has had, if one was added.
+	// newest is the highest voter ID so far, or 0 if no voter was added.
 	newest uint64
 }
 
-// kernelLifetime is how long a host that cannot run may keep the address, with
-// what sampling and a loaded machine add.
+// kernelLifetime is how long a host whose master cannot run may keep the virtual address, with a margin for sampling
+// and a loaded machine.
 const kernelLifetime = 3 * time.Second
 
 const (
@@ -45,7 +45,7 @@ const (
 
 func (n *nemesis) master(host string) *plan.Unit { return n.Unit(host, "varve-master") }
 
-// kill kills the master below its supervisor.
+// kill kills the master's process on a host, but not its supervisor.
 func (n *nemesis) kill(host string) error {
 	pid := n.master(host).Child()
 	if pid == 0 {
@@ -113,7 +113,8 @@ func starved(d time.Duration, pid int) error {
 	return err
 }
 
-// byHand adds the virtual address where it does not belong, until status calls that a problem.
+// byHand adds the virtual address to a host that does not lead, waits until 'varve status' reports that, and removes
+// it.
 func (n *nemesis) byHand(host string) error {
 	if err := n.Hosts[host].Do(func() error {
 		return exec.Command("ip", "addr", "add", n.VIP.String()+"/32", "dev", "eth0").Run()
@@ -129,7 +130,7 @@ func (n *nemesis) byHand(host string) error {
 	}))
 }
 
-// faults are all that is known to go wrong.
+// faults lists all faults that the tests can inject.
 var faults = []fault{
 	{name: "kill the leader", short: true, strike: func(n *nemesis, active, _ string) error { return n.kill(active) }},
 	{name: "hand over", short: true, strike: func(n *nemesis, _, _ string) error {

@@ -15,7 +15,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// clinic is a plan whose voters die for good.
+// clinic is a six-machine deployment for tests of recovery, in which voters are lost for good.
 type clinic struct {
 	*plan.Plan
 	t   *testing.T
@@ -43,7 +43,7 @@ func (c *clinic) must(err error) {
 	}
 }
 
-// sh runs a line of the documents on a host.
+// sh runs a command line from the manual on a host.
 func (c *clinic) sh(host, line string) string {
 	c.t.Helper()
 	line = strings.ReplaceAll(line, "varve master", c.Program+" master")
@@ -54,7 +54,7 @@ func (c *clinic) sh(host, line string) string {
 	return out
 }
 
-// kill ends voters without a word.
+// kill kills the voters on the hosts, with their supervisors.
 func (c *clinic) kill(hosts ...string) {
 	for _, host := range hosts {
 		c.Unit(host, unitOf(host)).Kill()
@@ -83,13 +83,13 @@ func (c *clinic) configure(voters string, hosts ...string) {
 	}
 }
 
-// status waits until the cluster's status is as it should be.
+// status waits until ok accepts the cluster's status.
 func (c *clinic) status(what string, ok func(*wire.Status) bool) {
 	c.t.Helper()
 	c.must(c.AwaitStatus(c.Hosts[plan.Operator], 2*time.Minute, what, ok))
 }
 
-// whole says that these voters are there, one leads, and both chunkservers are up.
+// whole returns a condition on the status: these voters are up, one leads, and both chunkservers are up.
 func whole(ids ...uint64) func(*wire.Status) bool {
 	return func(s *wire.Status) bool {
 		here, leads := map[uint64]bool{}, false
@@ -104,7 +104,7 @@ func whole(ids ...uint64) func(*wire.Status) bool {
 	}
 }
 
-// write makes a file that is on the disks, read looks for it.
+// write creates and syncs a file, whose contents read checks later.
 func (c *clinic) write(name string) {
 	c.t.Helper()
 	f, err := os.Create(filepath.Join(c.mnt, name))
@@ -133,7 +133,7 @@ func TestOneVoterIsLeft(t *testing.T) {
 	c.status("all are there", whole(1, 2, 3))
 	c.write("first")
 
-	// The metalogger's directory is emptied and comes back under its old number: it says so once.
+	// The metalogger restarts with an empty directory under its old ID, and must log that once.
 	c.kill("metalogger")
 	c.sh("metalogger", "rm -r "+loggerDir)
 	c.run("metalogger")
@@ -157,7 +157,7 @@ func TestOneVoterIsLeft(t *testing.T) {
 	c.status("voter 4 is there", whole(1, 2, 4))
 	c.write("second")
 
-	// All stop. The masters' directories are lost.
+	// All voters stop. The masters' directories are lost.
 	c.kill("master1", "master2", "metalogger")
 	c.sh("master1", "rm -r "+masterDir)
 	c.sh("master2", "rm -r "+masterDir)
@@ -184,7 +184,7 @@ func TestOneVoterIsLeft(t *testing.T) {
 	c.read("first", "second")
 	c.write("third")
 
-	// Three again, under new numbers.
+	// Grow to three voters again, with new IDs.
 	c.three(4, 5, 6)
 	c.read("first", "second", "third")
 	c.write("fourth")
@@ -219,7 +219,7 @@ func TestOneVoterIsLeft(t *testing.T) {
 	c.status("the chunkservers obey it", whole(4))
 }
 
-// three makes a cluster of three voters of the single master on master1.
+// three extends the single master on master1 to a cluster of three voters with the given IDs.
 func (c *clinic) three(one, two, three uint64) {
 	c.t.Helper()
 	c.configure(fmt.Sprintf(`"%d=master1:9419", "%d=master2:9419", "%d=metalogger:9419"`, one, two, three), "master1", "master2", "metalogger")

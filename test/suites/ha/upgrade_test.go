@@ -19,7 +19,8 @@ import (
 // first is the first released version.
 const first = "0.1.0"
 
-// releasedRows are the common descriptors of test/stress/calls. With others, and with some calls, releases have faults.
+// releasedRows matches the rows of test/stress/calls with common descriptors. Released versions have faults with the
+// other descriptors, and with some calls.
 const releasedRows = "/O_(RDWR|D?SYNC)$|/(pread|pwrite|mmap)/O_DIRECT$|^append/write/O_APPEND$|/(stat|truncate)$"
 
 // TestUpgrade upgrades a release, one machine after the other as docs/operating/upgrades.md says, while names and
@@ -64,8 +65,8 @@ func (a *arena) share(program string) string {
 	return filepath.Join(a.Dir, filepath.Base(program))
 }
 
-// files has the tester of contents work on two mounts until the function that it gives is called, which
-// says what was wrong. With the first release truncations are left out: its mounts lose bytes around them.
+// files runs the program tester, which checks file contents, on two mounts until end is called. end returns what it has
+// found. With the first release truncations are left out: its mounts lose bytes around them.
 func (a *arena) files(tester, version, mount, other string, seed uint64) (end func() error) {
 	t := a.t
 	t.Helper()
@@ -118,7 +119,7 @@ func (a *arena) upgrade(version, next, active, standby string) error {
 	return nil
 }
 
-// whole tells whether both chunkservers are there and every chunk has its copies.
+// whole reports whether both chunkservers are up and every chunk has all its replicas.
 func (a *arena) whole() bool {
 	s, err := a.Status(a.Hosts[plan.Operator])
 	return err == nil && testbed.ServersUp(s) == 2 && s.Chunks.UnderGoal == 0

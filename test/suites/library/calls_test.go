@@ -19,7 +19,7 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// call is one call in its two forms.
+// call is one operation in two forms: through package fsys, and as a system call on a mount.
 type call struct {
 	text    string
 	changes bool
@@ -34,11 +34,11 @@ func change(text string, library func(*fsys.Root) error, kernel func() error) ca
 	}
 }
 
-// dice makes up calls.
+// dice generates random calls.
 type dice struct {
 	*rand.Rand
 	ctx   context.Context
-	paths []string // that exist
+	paths []string // the paths that exist
 
 	// Hosts differ in the sysctls fs.protected_*. Calls to which they would answer differently are avoided.
 	protectedLinks, protectedSticky bool
@@ -46,7 +46,7 @@ type dice struct {
 
 func pick[T any](d *dice, among ...T) T { return among[d.IntN(len(among))] }
 
-// path mostly exists, and fresh mostly does not.
+// path returns a random path that mostly exists.
 func (d *dice) path() string {
 	if d.IntN(4) > 0 {
 		return pick(d, d.paths...)
@@ -76,7 +76,8 @@ func (d *dice) names(who inode.Cred) call {
 			func(r *fsys.Root) error { return r.Link(d.ctx, old, name) }, func() error { return os.Link(old, name) })
 	case n < 5:
 		to := pick(d, name, d.path())
-		either := func(err error) error { // where both apply, the choice depends on the version of Linux
+		// Where both ENOTEMPTY and ENOTDIR apply, the error depends on the version of Linux.
+		either := func(err error) error {
 			if errors.Is(err, unix.ENOTEMPTY) && (strings.HasSuffix(old, "/") || strings.HasSuffix(to, "/")) {
 				return unix.ENOTDIR
 			}
@@ -93,7 +94,8 @@ func (d *dice) names(who inode.Cred) call {
 		func(r *fsys.Root) error { return r.Mkdir(d.ctx, name, perm) }, func() error { return os.Mkdir(name, perm) })
 }
 
-// setTimes bounds the times that calls set, in seconds. Later ones are the clock's, and differ.
+// setTimes is the upper limit of the times that calls set, in Unix seconds. Later times come from the clock, and differ
+// between the two trees.
 const setTimes = 1000
 
 func (d *dice) attrs(inode.Cred) call {
@@ -157,7 +159,7 @@ func (d *dice) xattrs(inode.Cred) call {
 		func() error { return unix.Setxattr(p, attr, list.Encode(), 0) })
 }
 
-// file is what os.File and fsys.File share.
+// file has the methods that os.File and fsys.File share.
 type file interface {
 	io.ReadWriteCloser
 	Truncate(size int64) error

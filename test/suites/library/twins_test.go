@@ -39,7 +39,7 @@ func TestSameAnswersAsAMount(t *testing.T) {
 	plain, err := client.Connect(t.Context(), client.Config{Masters: cluster.Masters(), Key: cluster.Key()})
 	must(t, err)
 	defer plain.Close(t.Context())
-	clients := []*client.Client{plain, cluster.Client(t)} // the second answers before the master does
+	clients := []*client.Client{plain, cluster.Client(t)} // the second uses async operations
 	for seed := range seeds.Of(t, 10) {
 		top, ours, theirs := fsys.New(clients[seed%2], users[0]), fmt.Sprint("fsys", seed), fmt.Sprint("mount", seed)
 		must(t, top.Mkdir(t.Context(), ours, 0o777), top.Mkdir(t.Context(), theirs, 0o777))
@@ -151,7 +151,7 @@ func (th thread) as(who inode.Cred, do func() (string, error)) (text string, err
 	return text, err
 }
 
-// A mount honours the locks of fsys, and restores what one RemoveAll has taken.
+// A mount honours locks taken through fsys, and can restore from the trash what one RemoveAll of fsys has removed.
 func TestBesideAMount(t *testing.T) {
 	process.NeedFuse(t)
 	cluster := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour})
@@ -170,7 +170,7 @@ func TestBesideAMount(t *testing.T) {
 	must(t, ours.Close(), unix.Flock(int(theirs.Fd()), unix.LOCK_SH|unix.LOCK_NB), theirs.Close())
 
 	must(t, root.Remove(ctx, "d/e/earlier"), root.RemoveAll(ctx, "d"))
-	_, err = os.ReadDir(mount) // the master has the removals now
+	_, err = os.ReadDir(mount) // makes the client send its removals to the master
 	must(t, err)
 	for _, name := range []string{".trash", ".trash/d"} {
 		_, shown := os.Stat(filepath.Join(mount, name))

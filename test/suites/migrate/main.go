@@ -51,19 +51,19 @@ type change struct {
 
 func (c change) data() []byte {
 	b := make([]byte, c.Len)
-	_, _ = rand.NewChaCha8([32]byte{c.Seed, byte(c.Chunk), byte(c.Off), byte(c.Len)}).Read(b) // it never fails
+	_, _ = rand.NewChaCha8([32]byte{c.Seed, byte(c.Chunk), byte(c.Off), byte(c.Len)}).Read(b) // Read never fails
 	return b
 }
 
-// request is answered, when its changes are durable, with the digests of the chunks in Read, or of all that the
-// store has.
+// request is one message on standard input. When its changes are durable, it is answered with the digests of the chunks
+// in Read, or of all chunks in the store.
 type request struct {
 	Changes []change
 	Read    []chunk.ID
 	ReadAll bool
 }
 
-// digest stands for a chunk; the zero digest for one that does not exist.
+// digest summarises a chunk for comparisons. The zero digest means that the chunk does not exist.
 type digest struct {
 	Version chunk.Version
 	Sum     uint32 // of its first maxLength bytes
@@ -188,8 +188,8 @@ func apply(s *segment.Store, c change) error {
 	return err
 }
 
-// mortalDisk kills the process before one of the operations that change the disk. Unlike a time, that number
-// hits every step of a migration on a machine of any speed.
+// mortalDisk kills the process before the nth operation that changes the disk. Unlike a timer, such a count can hit
+// every step of a migration on a machine of any speed.
 type mortalDisk struct {
 	engine.Disk
 	left atomic.Int64

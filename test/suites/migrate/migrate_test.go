@@ -28,14 +28,14 @@ const (
 	batch      = 16   // changes of a request
 )
 
-// version is this command, built with the packages of some version.
+// version is the command migrate, built with the packages of one version of Varve.
 type version struct {
 	name, program string
 	clones        bool
 }
 
-// TestMigration hands stores of each release to today's version, which is killed again and again, and hands them
-// back to 0.2.0 and forth again. Every acknowledged change must be there, and nothing else.
+// TestMigration hands stores of each release to today's version, which is killed again and again, and hands them back
+// to 0.2.0 and forward again. Every acknowledged change must be there, and nothing else.
 func TestMigration(t *testing.T) { seeds.Run(t, testMigration) }
 
 // The seed repeats the changes and the kills, though not the timing of the store's own work.
@@ -53,7 +53,8 @@ func testMigration(t *testing.T, seed uint64) {
 	for _, old := range releases {
 		t.Run(old.name, func(t *testing.T) {
 			base := &store{t: t, dir: t.TempDir(), rnd: rand.New(rand.NewPCG(seed, 0)), model: &model{map[chunk.ID]content{}, map[chunk.ID]content{}}}
-			for range 2 { // a stop writes a checkpoint; together they write more than the store holds, so that it cleans
+			// Each stop writes a checkpoint. Both runs together write more than the store holds, so that it cleans.
+			for range 2 {
 				base.run(old, 0, 200)
 			}
 			if _, err := os.Stat(filepath.Join(base.dir, "checkpoint-0")); err != nil && old.name < "0.3.0" {
@@ -92,7 +93,7 @@ func (s *store) migrate(old, today, back version, crashed bool) {
 	s.crash(today, 200)
 	s.crashEachStep(today)
 	s.verify(today)
-	s.verify(today) // from what its stop has written
+	s.verify(today) // again, from what the previous stop has written
 	if out, err := exec.Command(today.program, "-check", "-dir", s.dir).CombinedOutput(); err != nil {
 		s.t.Fatalf("check: %v\n%s", err, out)
 	}
@@ -124,7 +125,7 @@ func released(t *testing.T, name string, clones bool) version {
 	return version{name, build(t, sources), clones}
 }
 
-// store is a directory and what it must have.
+// store is the directory of a segment store, with a model of what it must hold.
 type store struct {
 	t     *testing.T
 	dir   string
@@ -144,7 +145,8 @@ func (s *store) fail(format string, args ...any) {
 	s.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), &s.story)
 }
 
-// crash changes the store until the process is killed, at one of its first operations: early ones are likelier.
+// crash changes the store until the process is killed, at a random one of about its first operations disk operations.
+// Early ones are likelier.
 func (s *store) crash(v version, operations float64) {
 	s.run(v, int(math.Pow(operations, s.rnd.Float64()))+s.rnd.IntN(4), math.MaxInt)
 }
@@ -161,7 +163,8 @@ func (s *store) crashEachStep(v version) {
 
 // run sends requests with changes, and stops the process unless it is killed before.
 func (s *store) run(v version, killAt, requests int) (killed bool) {
-	rnd := rand.New(rand.NewPCG(s.rnd.Uint64(), 0)) // how far it gets must not change what later processes do
+	// A separate generator, so that how far this process gets does not change what later processes do.
+	rnd := rand.New(rand.NewPCG(s.rnd.Uint64(), 0))
 	p := s.start(v, killAt)
 	for alive := p.recover(); alive && requests > 0; requests-- {
 		if _, alive = p.ask(request{Changes: s.model.draw(rnd, batch, v.clones)}); alive {
@@ -188,7 +191,7 @@ func (s *store) compare(found map[chunk.ID]digest, ids []chunk.ID) {
 	}
 }
 
-// process has a store open.
+// process is a running migrate command that has a store open.
 type process struct {
 	*store
 	cmd    *exec.Cmd
@@ -205,7 +208,8 @@ func (s *store) start(v version, killAt int) *process {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Minute)
 	p := &process{store: s, cancel: cancel, mortal: killAt > 0}
 	p.cmd = exec.CommandContext(ctx, v.program, "-dir", s.dir, "-index-cache", strconv.Itoa(indexCache), "-kill-at", strconv.Itoa(killAt))
-	p.cmd.Cancel = func() error { return p.cmd.Process.Signal(syscall.SIGQUIT) } // one that hangs prints where
+	// SIGQUIT makes a hung process dump its goroutines.
+	p.cmd.Cancel = func() error { return p.cmd.Process.Signal(syscall.SIGQUIT) }
 	p.cmd.Stderr = &p.log
 	in, err := p.cmd.StdinPipe()
 	must(s.t, err)

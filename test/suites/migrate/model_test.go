@@ -10,7 +10,7 @@ import (
 
 const (
 	chunks   = 250
-	maxWrite = 96 << 10 // bytes; the store logs as much as one entry, so a write is there whole or not at all
+	maxWrite = 96 << 10 // bytes; the store logs this much as one entry, so a write is there whole or not at all
 )
 
 // content is a chunk. Its bytes never change; the zero content is a chunk that does not exist.
@@ -21,10 +21,10 @@ type content struct {
 
 func (c content) digest() digest { return digest{c.version, chunk.Sum(c.bytes)} }
 
-// model is what a store must have.
+// model is the chunks that a store must hold.
 type model struct {
 	durable  map[chunk.ID]content
-	inFlight map[chunk.ID]content // what a chunk may be instead, since its change was not acknowledged
+	inFlight map[chunk.ID]content // what a chunk may hold instead, while its change is unacknowledged
 }
 
 func (m *model) clone() *model { return &model{maps.Clone(m.durable), maps.Clone(m.inFlight)} }
@@ -53,7 +53,7 @@ func (m *model) draw(rnd *rand.Rand, n int, clones bool) (changes []change) {
 	return changes
 }
 
-// after returns what a change makes of a chunk.
+// after returns the contents of the chunk old after the change c. from is the source of a clone.
 func after(c change, old, from content) content {
 	b := slices.Clone(old.bytes)
 	if b == nil || c.Action == replace {
@@ -74,7 +74,7 @@ func after(c change, old, from content) content {
 	return content{c.Version, b}
 }
 
-// acknowledge makes what is in flight durable.
+// acknowledge records the changes in flight as durable.
 func (m *model) acknowledge() {
 	maps.Copy(m.durable, m.inFlight)
 	clear(m.inFlight)

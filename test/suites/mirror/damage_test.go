@@ -26,7 +26,8 @@ func (s site) tool(t *testing.T) *admin.Client {
 	return tool
 }
 
-// fragile keeps all chunks on one chunkserver. kill replaces that by others, and forget gives it up.
+// fragile makes the site keep all new chunks on one chunkserver. kill kills that server and starts the other two.
+// forget tells the master that the killed one will never return.
 func (s site) fragile(t *testing.T) (kill, forget func()) {
 	c := s.cluster
 	c.SetGoal(s.Ino, 1)

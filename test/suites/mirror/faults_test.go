@@ -38,7 +38,7 @@ func ofExtent(hole bool, with []byte) fault {
 	}
 }
 
-// block returns blocks that all have the same CRC32C.
+// block returns a block of data that depends on fill. All these blocks have the same CRC32C.
 func block(fill byte) []byte {
 	b := bytes.Repeat([]byte{fill}, chunk.Block-4)
 	return binary.LittleEndian.AppendUint32(b, chunk.Sum(b))

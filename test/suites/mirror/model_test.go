@@ -50,7 +50,7 @@ func TestAtRandom(t *testing.T) {
 	}
 }
 
-// attempt starts a transfer, and kills something in its middle.
+// attempt starts a transfer, and kills the victim in the middle of it.
 func (p *pair) attempt(snap *wire.SnapInfo, victim string) (killed bool) {
 	x := transfer{Base: p.base, Snap: snap, Anew: p.rng.IntN(3) == 0, Item: 1 + p.rng.IntN(80)}
 	c, server := oneOf(p.rng, p.from, p.to).cluster, p.rng.IntN(3)
@@ -58,7 +58,7 @@ func (p *pair) attempt(snap *wire.SnapInfo, victim string) (killed bool) {
 	killed = x.spawn(p.t, p.from, p.to, func(process *os.Process) {
 		switch time.Sleep(delay); victim {
 		case "transfer":
-			_ = process.Kill() // it may have ended
+			_ = process.Kill() // the process may have ended
 		case "master":
 			c.KillMaster()
 			c.StartMaster()

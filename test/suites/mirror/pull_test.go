@@ -38,7 +38,7 @@ func (s site) follow(t *testing.T, from site) {
 	check(t, receive.Set(t.Context(), s.Dir, wire.MirrorSettings{Credential: from.credential(t), Source: "a", Every: 3600}))
 }
 
-// sync returns the bytes that have travelled in deltas.
+// sync updates the mirror, and returns the bytes that were transferred in deltas.
 func (s site) sync(t *testing.T) (bytes uint64, err error) {
 	target, err := receive.Claim(t.Context(), s.Dir, true)
 	check(t, err)
@@ -46,7 +46,7 @@ func (s site) sync(t *testing.T) (bytes uint64, err error) {
 	return bytes, err
 }
 
-// catchUp syncs, and checks the tree and the bytes that have travelled.
+// catchUp updates the mirror, and checks its tree and the number of bytes transferred.
 func (s site) catchUp(t *testing.T, from site, want uint64) {
 	t.Helper()
 	if bytes, err := s.sync(t); err != nil || bytes != want {

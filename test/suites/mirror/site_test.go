@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// site is a directory of a cluster.
+// site is a directory in a test cluster, as the source or the target of a mirror.
 type site struct {
 	mirror.Dir
 	cluster *rig.Cluster
@@ -80,10 +80,10 @@ func (s site) newest(t *testing.T) *wire.SnapInfo {
 	return m.Newest
 }
 
-// meddler changes what it passes on.
+// meddler is a delta.Sink that alters records and extents before it passes them on.
 type meddler struct {
 	delta.Sink
-	meddle func(*delta.Record, *delta.Extent) // one of them is empty; at the end, both
+	meddle func(*delta.Record, *delta.Extent) // one argument is empty; at the end of the delta, both
 }
 
 func (m meddler) Record(r delta.Record) error {
@@ -106,12 +106,12 @@ func (m meddler) End(records uint64) error {
 // transfer sends a snapshot to a mirror through a stream.
 type transfer struct {
 	Base, Snap *wire.SnapInfo
-	Anew       bool // from the beginning, as a file would be
+	Anew       bool // send from the beginning, as a stream in a file would be
 
-	// For a process of its own.
+	// These fields are used when spawn runs the transfer as a process.
 	Masters [2][]string
 	Dirs    [2]inode.Ino
-	Item    int // before which it prints a line
+	Item    int // the process prints a line before this item, so that spawn injects its fault
 }
 
 func (x transfer) run(ctx context.Context, from, to mirror.Dir, meddle func(*delta.Record, *delta.Extent)) error {
@@ -158,7 +158,7 @@ func (x transfer) main() error {
 	})
 }
 
-// spawn runs the transfer as a process, and calls fault when that has come to its Item or its end.
+// spawn runs the transfer as a process, and calls fault when the process has reached x.Item or the end.
 func (x transfer) spawn(t *testing.T, from, to site, fault func(*os.Process)) (killed bool) {
 	x.Masters, x.Dirs = [2][]string{from.cluster.Masters(), to.cluster.Masters()}, [2]inode.Ino{from.Ino, to.Ino}
 	text, err := json.Marshal(x)

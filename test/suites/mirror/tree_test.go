@@ -63,12 +63,12 @@ func xattrs(t *testing.T, p string) (list []string) {
 	return list
 }
 
-// Files have data only within a reach from these places on.
+// spots are the offsets at which test files have data, for up to reach bytes each.
 var spots = []int64{0, 0, chunk.Size - reach/2, 1 << 40}
 
 const reach = 96 << 10
 
-// content has the flags of a file, its bytes, and whether the long way to the last spot is a hole.
+// content describes a file: its flags, its bytes, and whether the long range before the last of spots is a hole.
 func content(t *testing.T, p string) string {
 	f, err := os.Open(p)
 	check(t, err)

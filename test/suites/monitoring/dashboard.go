@@ -12,21 +12,22 @@ import (
 // panel is one chart or number of the dashboard.
 type panel struct {
 	title string
-	unit  string // of Grafana
+	unit  string // Grafana's name of the unit
 	kind  string // timeseries, stat
-	wide  int    // columns of 24
+	wide  int    // width in Grafana's grid of 24 columns
 	shows []query
-	alarm float64 // from here on a number is red; 0: never
-	least float64 // below this it is red, too
+	alarm float64 // a number is red at this value and above; 0: never
+	least float64 // a number is also red below this value
 }
 
 // query is one line of a chart. $job stands for the cluster.
 type query struct{ expr, legend string }
 
-// noData is what a number shows while nothing answers for it. Grafana would go on showing its last value, in green.
+// noData is the value that a number panel shows while its query has no result. Otherwise Grafana would go on showing
+// the last value, in green.
 const noData = -1
 
-// current is the query of a number.
+// current returns the query for a number panel, which gives noData if q has no result.
 func (q query) current() string { return fmt.Sprintf("(%s) or vector(%d)", q.expr, noData) }
 
 // section is a row of the dashboard that can be folded.
@@ -35,7 +36,7 @@ type section struct {
 	panels []panel
 }
 
-// quantile99 is the time that one request in a hundred takes longer than.
+// quantile99 returns a query for the 99th percentile of a histogram of durations.
 func quantile99(metric, by string) string {
 	return fmt.Sprintf(`histogram_quantile(0.99, sum by (le, %s) (rate(%s_classic_bucket{job="$job"}[$__rate_interval])))`, by, metric)
 }
@@ -44,7 +45,7 @@ func perSecond(metric, by string) string {
 	return fmt.Sprintf(`sum by (%s) (rate(%s{job="$job"}[$__rate_interval]))`, by, metric)
 }
 
-// greatest is a line for each value of a label, of a metric that only the leader has.
+// greatest returns a query with one line for each value of the label by, for a metric that only the leader exports.
 func greatest(metric, by string) query {
 	return query{fmt.Sprintf(`max by (%s) (%s{job="$job"})`, by, metric), "{{" + by + "}}"}
 }
@@ -109,7 +110,7 @@ var sections = []section{
 	}},
 }
 
-// Grafana's model, as far as it is needed. The names of fields are its own.
+// These types are the needed part of Grafana's JSON model of a dashboard, with Grafana's field names.
 type (
 	datasource struct {
 		Type string `json:"type"`
@@ -189,7 +190,7 @@ type (
 	}
 )
 
-// Dashboard is the file that Grafana imports.
+// Dashboard returns the JSON file that Grafana imports.
 func Dashboard() ([]byte, error) {
 	source := &datasource{Type: "prometheus", UID: "${datasource}"}
 	d := dashboard{
@@ -243,7 +244,7 @@ func (p *panel) drawNumber(at *drawn) {
 	}
 }
 
-// RedNumbers are queries for the numbers of a cluster, by title, that have a result while the number is red.
+// RedNumbers returns, by title, a query for each number panel that has a result only while the number is red.
 func RedNumbers(job string) map[string]string {
 	red := map[string]string{}
 	for _, s := range sections {
@@ -260,7 +261,7 @@ func RedNumbers(job string) map[string]string {
 	return red
 }
 
-// Queries are those of all panels, for a cluster and a time over which rates are taken.
+// Queries returns the queries of all panels, for a Prometheus job and the interval over which rates are taken.
 func Queries(job, interval string) (list []string) {
 	fill := strings.NewReplacer("$job", job, "$__rate_interval", interval)
 	for _, s := range sections {

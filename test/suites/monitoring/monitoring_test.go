@@ -13,7 +13,7 @@ import (
 
 const files = "../../../packaging/monitoring/"
 
-// TestDashboard: the stored file is what the table makes. VARVE_UPDATE=1 writes it.
+// TestDashboard checks that the stored dashboard equals what Dashboard generates. VARVE_UPDATE=1 rewrites the file.
 func TestDashboard(t *testing.T) {
 	want, err := Dashboard()
 	if err != nil {
@@ -33,7 +33,7 @@ func TestDashboard(t *testing.T) {
 // TestRules has Prometheus judge the rules by made-up figures: which alerts fire, when, and what they say.
 func TestRules(t *testing.T) {
 	process.Need(t, "promtool")
-	t.Setenv("GOGC", "400") // it makes much garbage, and keeps little
+	t.Setenv("GOGC", "400") // promtool makes much garbage, and keeps little
 	for _, args := range [][]string{{"check", "config", files + "prometheus.yml"}, {"test", "rules", "testdata/alerts.yml"}} {
 		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)
@@ -49,7 +49,7 @@ func read(t *testing.T, name string) string {
 	return string(text)
 }
 
-// TestFitsAnyPrometheus: nothing depends on the section "global", which belongs to the site.
+// TestFitsAnyPrometheus checks that nothing shipped depends on Prometheus's section "global", which the operator sets.
 func TestFitsAnyPrometheus(t *testing.T) {
 	config, rules := read(t, "prometheus.yml"), read(t, "varve-rules.yml")
 	if strings.Contains(config, "global:") || !strings.Contains(config, "    scrape_interval:") {

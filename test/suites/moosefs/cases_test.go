@@ -15,7 +15,7 @@ func (c *cluster) shell(script string) string {
 	return must(c, "sh", "-ec", "cd "+c.users+"\n"+script)
 }
 
-// succeeds makes a pass, which must print something.
+// succeeds runs a pass of the import, which must succeed and print want.
 func (v *varve) succeeds(want, verb, dir string, more ...string) {
 	v.Helper()
 	if verb == "finish" {
@@ -113,7 +113,7 @@ func TestChunksThatAreReplacedBetweenPasses(t *testing.T) {
 	}
 }
 
-// No complete pass has had the file, but the mount has its old chunks all the same.
+// The import copies a file's new chunks, although its MooseFS mount has cached the old ones in a pass that was killed.
 func TestChunksThatADroppedPassHasRead(t *testing.T) {
 	c := startMooseFS(t)
 	v := startVarve(c)
@@ -133,7 +133,7 @@ func TestChunksThatADroppedPassHasRead(t *testing.T) {
 	}
 }
 
-// Its listing is longer than an answer that a mount of MooseFS 3 passes on.
+// The import copies a directory whose listing is longer than the longest answer that a mount of MooseFS 3 passes on.
 func TestLargeDirectory(t *testing.T) {
 	const count = 14000
 	c := startMooseFS(t)
@@ -142,7 +142,7 @@ func TestLargeDirectory(t *testing.T) {
 	for i := range count {
 		ok(t, os.Link(c.users+"/f", fmt.Sprintf("%s/a/large/%0255d", c.users, i)))
 	}
-	v.source = c.dir + "/sub" // at whose top it is
+	v.source = c.dir + "/sub" // now the large directory is the root of a mount
 	c.mount(v.source+"/top", "-S", "/a/large")
 	v.succeeds("", "run", "/top")
 	if names, err := os.ReadDir(v.mount + "/top"); err != nil || len(names) != count+1 {
@@ -224,7 +224,7 @@ func TestErasureCodedFile(t *testing.T) {
 	v := startVarve(c)
 	c.makeClass("-K 2 -A @4+1 -o f coded")
 	c.shell("mfssetsclass coded .; head -c 3000000 /dev/urandom > f; mfssetarchive f")
-	for range 2 { // the master may take two of its loops
+	for range 2 { // the conversion may take two of the MooseFS master's chunk loops
 		for end := time.Now().Add(time.Minute); time.Now().Before(end) && strings.Contains(c.shell("mfsfileinfo f"), "copy"); {
 			time.Sleep(time.Second)
 		}

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// address is that of the servers: MooseFS refuses 127.0.0.1.
+// address is the IP address of the MooseFS servers, which refuse 127.0.0.1.
 const address = "10.77.0.1"
 
 // cluster is a MooseFS with two chunkservers, unless a test adds some.
@@ -23,8 +23,8 @@ type cluster struct {
 	dir         string
 	metadata    string
 	users, meta string // mount points
-	from        string // the importer's own, read-only
-	plain       string // of users under an export without admin, and with ignoregid
+	from        string // the import's own read-only mount point
+	plain       string // like users, under an export without admin, and with ignoregid
 	is4         bool
 	servers     []string
 }
@@ -53,7 +53,7 @@ func eventually(t testing.TB, what string, holds func() bool) {
 	}
 }
 
-// scratch returns a directory that every user can pass.
+// scratch returns a temporary directory that every user can enter.
 func scratch(t *testing.T) string {
 	dir := t.TempDir()
 	ok(t, os.Chmod(filepath.Dir(dir), 0o755))
@@ -61,7 +61,7 @@ func scratch(t *testing.T) string {
 	return dir
 }
 
-// startMooseFS takes further settings of the master.
+// startMooseFS starts a MooseFS cluster. settings are added to its master's configuration.
 func startMooseFS(t *testing.T, settings ...string) *cluster {
 	if os.Getenv("VARVE_MOOSEFS") == "" {
 		t.Skip("run 'make test-import'")
@@ -127,13 +127,14 @@ func (c *cluster) onDoomedMount(work func(dir string)) {
 	ok(c, mount.Start())
 	eventually(c, "a mount", func() bool { return exec.Command("test", "-e", dir+"/.params").Run() == nil })
 	work(dir)
-	time.Sleep(100 * time.Millisecond) // mostly it has unlocked its chunks by then, which spares all others two minutes
+	// By then the mount has mostly unlocked its chunks, which spares the other mounts a wait of two minutes.
+	time.Sleep(100 * time.Millisecond)
 	ok(c, mount.Process.Kill())
 	_ = mount.Wait()
 	ok(c, syscall.Unmount(dir, syscall.MNT_DETACH))
 }
 
-// room is that of the chunkservers, as mfscli asks for it. A mount would show a quota instead.
+// room returns the chunkservers' space, asking the MooseFS master as mfscli does. A mount would show a quota instead.
 func room() uint64 {
 	conn, err := net.Dial("tcp", address+":9421")
 	if err != nil {
@@ -141,12 +142,12 @@ func room() uint64 {
 	}
 	defer conn.Close()
 	answer := make([]byte, 44)
-	_, _ = conn.Write([]byte{0, 0, 1, 254, 0, 0, 0, 0}) // else there is no answer
+	_, _ = conn.Write([]byte{0, 0, 1, 254, 0, 0, 0, 0}) // after an error the answer stays zero
 	_, _ = io.ReadFull(conn, answer)
 	return binary.BigEndian.Uint64(answer[36:])
 }
 
-// awaitServers goes by their room: all have the same disk.
+// awaitServers waits until all chunkservers are connected. It counts them by their total space, since all use one disk.
 func (c *cluster) awaitServers() {
 	eventually(c, "the chunkservers", func() bool {
 		var disk, fs syscall.Statfs_t
@@ -155,7 +156,7 @@ func (c *cluster) awaitServers() {
 	})
 }
 
-// loseChangelogs restarts the master without them.
+// loseChangelogs restarts the MooseFS master without its changelog files.
 func (c *cluster) loseChangelogs() {
 	c.restart(func(image string) {
 		c.age(image)

@@ -21,14 +21,14 @@ import (
 	"github.com/varvefs/varve/test/rig/seeds"
 )
 
-// formerBytes is in the refusal of a mount whose cache of chunks may be stale.
+// formerBytes is part of the error with which the import refuses a MooseFS mount whose chunk cache may be stale.
 const formerBytes = "may show former bytes"
 
-// varve is a cluster with a mount.
+// varve is the Varve cluster into which the tests import, with a mount.
 type varve struct {
 	*cluster
 	program, home, mount string
-	source               string // a mount point
+	source               string // the MooseFS mount point to import from
 }
 
 func startVarve(c *cluster) *varve {
@@ -57,7 +57,7 @@ func (v *varve) pass(limit time.Duration, verb, dir string, more ...string) (out
 	return string(b), err
 }
 
-// killedPass repeats a command, which it kills ever later, until that ends by itself.
+// killedPass repeats a pass, killing it later each time, until the pass ends by itself.
 func (v *varve) killedPass(r *rand.Rand, verb, dir string, more ...string) (out string, err error) {
 	for limit := 100 * time.Millisecond; ; limit += limit / 2 {
 		if out, err = v.pass(limit+time.Duration(r.Int64N(int64(limit))), verb, dir, more...); strings.Contains(out, formerBytes) {
@@ -75,8 +75,8 @@ func (v *varve) refuses(want, verb, dir string, more ...string) {
 	}
 }
 
-// TestImport moves all of a MooseFS, and a directory, while users change them. Mounts die as they write. Between two
-// of the passes the master restarts; for all of MooseFS or for the directory, by the seed, the changelogs are then lost.
+// TestImport moves all of a MooseFS, and a directory, while users change them. Mounts die as they write. Between two of
+// the passes the master restarts; for all of MooseFS or for the directory, by the seed, the changelogs are then lost.
 func TestImport(t *testing.T) {
 	for seed := range seeds.Of(t, 1) {
 		t.Run(fmt.Sprint("all/", seed), func(t *testing.T) { move(t, seed, "") })
@@ -146,13 +146,14 @@ func move(t *testing.T, seed uint64, dir string) {
 	}
 }
 
-// remount is due since a mount shows the bytes that it has read of a file that was cut and extended since.
+// remount mounts the import's MooseFS mount again. Otherwise it would show the cached old bytes of a file that was
+// truncated and extended since.
 func (v *varve) remount() {
 	must(v, "umount", v.from)
 	v.cluster.mount(v.from, "-o", "ro,mfserroronlostchunk")
 }
 
-// wantSame asks the programs of the system, and the tools of either side.
+// wantSame compares a directory in MooseFS and in Varve, by the output of system programs and of each side's mfs tools.
 func (v *varve) wantSame(dir string) {
 	v.remount()
 	var all, objects, dirs []string
@@ -169,7 +170,8 @@ func (v *varve) wantSame(dir string) {
 		var outs [2][]string
 		for side, root := range []string{v.from, v.mount} {
 			cmd := exec.Command(tool, append(args, paths...)...)
-			if cmd.Dir = root + dir; strings.HasPrefix(tool, "mfs") { // Varve's quote odd names, so they get links
+			// Varve's tools quote odd names, so the mfs tools get symbolic links with plain names.
+			if cmd.Dir = root + dir; strings.HasPrefix(tool, "mfs") {
 				cmd.Dir = v.TempDir()
 				for i, path := range paths {
 					link := fmt.Sprint(i, "-", strings.Map(plain, path[max(0, len(path)-40):]))
@@ -194,7 +196,8 @@ func (v *varve) wantSame(dir string) {
 	whole := func(s string) string { return s }
 	same(whole, all, "stat", "-c", "%N %f %u:%g %Y %t:%T")
 	same(whole, slices.DeleteFunc(slices.Clone(all), func(p string) bool { return slices.Contains(dirs, p) }), "stat", "-c", "%n %s %Z")
-	same(strings.NewReplacer("default:mask::rwx\n", "").Replace, objects, "getfacl", "-n") // MooseFS shows that for none, too
+	// MooseFS shows this default mask also where there is none.
+	same(strings.NewReplacer("default:mask::rwx\n", "").Replace, objects, "getfacl", "-n")
 	same(whole, all, "getfattr", "-h", "-d", "-e", "hex", "-m", `^(user|trusted|security)\.`)
 	same(strings.NewReplacer("'", "").Replace, objects, "mfsgetsclass") // MooseFS 4 has no quotes
 	same(strings.NewReplacer("mfsgettrashtime is deprecated, use mfsgettrashretention instead\n", "").Replace, objects, "mfsgettrashtime")
@@ -213,7 +216,8 @@ func (v *varve) wantSame(dir string) {
 	v.Logf("compared %d names; the files have %d bytes, and take %d", len(all), length, stored)
 }
 
-// limits leaves out the usage, which is counted otherwise, and what only MooseFS 4 prints. That rounds the grace period.
+// limits extracts the limits from a listing of quotas. It leaves out the usage, which Varve counts differently, and
+// what only MooseFS 4 prints. MooseFS 4 also rounds the grace period.
 func limits(quotas string) (text string) {
 	for line := range strings.Lines(quotas) {
 		switch cells := strings.Split(strings.Join(strings.Fields(line), ""), "|"); {

@@ -24,8 +24,8 @@ func read(t testing.TB, path string) []byte {
 }
 
 // TestRefresh checks that an image, and the master's answers about what its changelog has touched, give the image that
-// the master saves next. So do the answers about everything. With VARVE_KEEP=DIR it leaves the three files of each round
-// there, as test data for package recorded.
+// the master saves next. So do the answers about everything. With VARVE_KEEP=DIR it leaves the three files of each
+// round there, as test data for package recorded.
 func TestRefresh(t *testing.T) {
 	for seed := range seeds.Of(t, 1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -26,14 +26,14 @@ const (
 	maxNames  = 250
 )
 
-// users change a tree at random. Many of their calls fail, which is all the same.
+// users change a tree at random. Many of their calls fail, which does not matter.
 type users struct {
 	*rand.Rand
 	cluster          *cluster
 	root, meta       string
 	dirs, files, all []string
 	held             *os.File
-	snapshots        [][2]string // of what, and in which directory
+	snapshots        [][2]string // the source and the target directory of each
 }
 
 func newUsers(c *cluster, root string, seed uint64) *users {
@@ -101,7 +101,7 @@ func (u *users) run(steps int) {
 	_ = u.held.Close()
 }
 
-// asUser does some work in a thread that ends with it.
+// asUser runs work as the given user, on a thread that ends afterwards.
 func asUser(id int, work func()) {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -112,7 +112,7 @@ func asUser(id int, work func()) {
 	})
 }
 
-// writeAndDie overwrites some files, which keep their times.
+// writeAndDie overwrites some files on a mount that is then killed, so that their times do not change.
 func (u *users) writeAndDie() {
 	u.look()
 	u.cluster.onDoomedMount(func(dir string) {
@@ -127,7 +127,7 @@ func (u *users) writeAndDie() {
 	})
 }
 
-// corners does what chance would seldom do.
+// corners makes the corner cases that random changes would seldom reach.
 func (u *users) corners(t *testing.T) {
 	dir := u.root + "/corners"
 	must(t, "mfsdelquota", "-a", u.root)
@@ -145,7 +145,7 @@ func (u *users) name() string {
 
 func (u *users) file() string { return pick(u, u.files...) }
 
-// object is a file or a directory: the tools follow symbolic links.
+// object returns a random file or directory, but no symbolic link, since the tools follow those.
 func (u *users) object() string { return pick(u, u.file(), pick(u, u.dirs...)) }
 
 func (u *users) mode() uint32 {
@@ -203,7 +203,7 @@ func (u *users) bytes() []byte {
 	return b
 }
 
-// open is for a path that may name something else by now.
+// open opens path if it is still a regular file, and otherwise returns nil.
 func (u *users) open(path string) (*os.File, fs.FileInfo) {
 	info, err := os.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -226,7 +226,7 @@ func (u *users) changeData() {
 	switch u.IntN(5) {
 	case 0:
 		_ = f.Truncate(place)
-	case 1: // an overwrite that hides
+	case 1: // an overwrite that leaves size and mtime as they were
 		b := u.bytes()
 		_, _ = f.WriteAt(b[:min(int64(len(b)), info.Size())], 0)
 		_ = f.Sync()
@@ -279,7 +279,8 @@ func (u *users) useTool() {
 		u.tool("mfsdeleattr", "-r -f undeletable -f appendonly -f immutable -f "+pick(u, "noowner", "snapshot"), u.object())
 	case 7:
 		u.tool("mfssetquota", pick(u, "-i 100000 -I 200000", "-l 1T -S 3T", "-L 5T -s 2T -r 7T -R 9T -p 1000"), pick(u, u.dirs...))
-		u.tool("mfssetquota", pick(u, "-I 12", "-L 65M", "-S 2M"), pick(u, u.dirs[1:]...)) // which refuse some calls
+		// These quotas are small enough to refuse some calls.
+		u.tool("mfssetquota", pick(u, "-I 12", "-L 65M", "-S 2M"), pick(u, u.dirs[1:]...))
 	case 8:
 		u.tool(pick(u, "mfsdelquota -a", "mfsdelquota -i", "mfssetarchive", "mfsclrarchive"), "", u.object())
 	case 9:
@@ -293,7 +294,7 @@ func (u *users) useTool() {
 	}
 }
 
-// snapshot often comes back to an earlier one, to overwrite or remove it.
+// snapshot makes a MooseFS snapshot, or often overwrites or removes an earlier one.
 func (u *users) snapshot() {
 	earlier := pick(u, u.snapshots[max(0, len(u.snapshots)-6):]...)
 	switch u.IntN(5) {
@@ -308,7 +309,7 @@ func (u *users) snapshot() {
 	}
 }
 
-// tool runs one as root or as another user, under either export.
+// tool runs a MooseFS tool, at random as root or as another user, and under either export.
 func (u *users) tool(name, options string, paths ...string) {
 	args := append(strings.Fields(name+" "+options), paths...)
 	if u.IntN(3) == 0 {

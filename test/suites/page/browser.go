@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// unneeded are features that cost much processor time for each window or navigation.
+// unneeded are the Chromium features to disable, which cost much processor time for each window or navigation.
 const unneeded = "InitialWebUI,WebUIReloadButton,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup," +
 	"PreloadTopChromeWebUI,SpareRendererForSitePerProcess,Translate,OptimizationHints,MediaRouter,RenderDocument"
 
@@ -29,7 +29,7 @@ func Browser(ctx context.Context, dir string) (context.Context, context.CancelFu
 		options = append(options, chromedp.Flag(flag, true))
 	}
 	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // it does not start as root otherwise
+		options = append(options, chromedp.NoSandbox) // Chromium does not start as root otherwise
 	}
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
 		if path, err := exec.LookPath(name); err == nil {

@@ -49,8 +49,8 @@ type tab struct {
 	url string
 
 	mu    sync.Mutex
-	asked map[string]int // requests by path
-	wrong []string       // errors of scripts, and requests to others
+	asked map[string]int // number of requests by path
+	wrong []string       // errors of scripts, and requests to other servers
 }
 
 // open shows a view of the page, as in "disks?sort=used". At the end of the test nothing may have gone wrong.
@@ -59,10 +59,10 @@ func open(t *testing.T, a answers, view string) *tab {
 	return openAt(t, func(p *tab) http.Handler { return p.serve(a) }, view)
 }
 
-// openAt is open with any server.
+// openAt is like open, but the caller supplies the HTTP handler.
 func openAt(t *testing.T, server func(*tab) http.Handler, view string) *tab {
 	t.Helper()
-	if err := chromedp.Do(browser); err != nil { // starts it; it lives as long as this context
+	if err := chromedp.Do(browser); err != nil { // starts the browser, which lives as long as this context
 		t.Fatal(err)
 	}
 	p := &tab{t: t, asked: map[string]int{}}
@@ -92,7 +92,7 @@ func openAt(t *testing.T, server func(*tab) http.Handler, view string) *tab {
 	return p
 }
 
-// serve is a master with these answers: the page itself is the real one.
+// serve returns a handler that serves the real page, with these made-up answers of a master.
 func (p *tab) serve(a answers) http.Handler {
 	pages, mux := http.NewServeMux(), http.NewServeMux()
 	web.Register(pages, nil)
@@ -119,7 +119,7 @@ func (p *tab) serve(a answers) http.Handler {
 	return mux
 }
 
-// hear notes what must not happen.
+// hear records the browser events that fail the test: script errors, log entries, and requests to other servers.
 func (p *tab) hear(event any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,7 +131,7 @@ func (p *tab) hear(event any) {
 		}
 		p.wrong = append(p.wrong, "a script failed: "+text)
 	case *log.EventEntryAdded:
-		if e.Entry.Source != log.EntrySourceNetwork { // that tells of answers like 404
+		if e.Entry.Source != log.EntrySourceNetwork { // network entries only report answers like 404
 			p.wrong = append(p.wrong, fmt.Sprintf("the browser says: %s %s", e.Entry.Source, e.Entry.Text))
 		}
 	case *network.EventRequestWillBeSent:
@@ -168,7 +168,7 @@ func (p *tab) until(expression string) {
 	}
 }
 
-// see waits until the page says all these things.
+// see waits until the page shows all these texts.
 func (p *tab) see(wants ...string) {
 	p.t.Helper()
 	for _, want := range wants {
@@ -177,7 +177,7 @@ func (p *tab) see(wants ...string) {
 	}
 }
 
-// click follows the first link or button with that text, or with it and more behind a blank.
+// click clicks the first link or button whose text is text, or begins with text and a blank.
 func (p *tab) click(text string) {
 	p.t.Helper()
 	quoted, _ := json.Marshal(text)
@@ -186,7 +186,7 @@ func (p *tab) click(text string) {
 	eval[chromedp.Void](p, find+".click()")
 }
 
-// requests says how often an address was asked.
+// requests returns how often the page has requested name.
 func (p *tab) requests(name string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,7 +21,7 @@ type answers map[string]any
 
 func status(a answers) *wire.Status { return a["status"].(*wire.Status) }
 
-// empty is a cluster that has just begun.
+// empty returns the answers of a newly created cluster.
 func empty() answers {
 	return answers{
 		"status": &wire.Status{
@@ -33,7 +33,7 @@ func empty() answers {
 	}
 }
 
-// busy is a healthy one with so many chunkservers and disks in each.
+// busy returns the answers of a healthy cluster with the given number of chunkservers, and of disks in each.
 func busy(servers, disks int) answers {
 	now := time.Now()
 	s := &wire.Status{
@@ -106,7 +106,7 @@ func work(seconds float64, i int) wire.DiskWork {
 	}
 }
 
-// use adds mounts, and what their programs do.
+// use adds mounts and their activity to the answers.
 func use(a answers) {
 	s, ops := status(a), wire.OperationList{Names: []string{"lookup", "getattr", "open", "read", "write", "fsync", "unlink", "statfs"}}
 	var top wire.Top
@@ -146,7 +146,7 @@ func use(a answers) {
 	s.Quotas = &wire.QuotaStatus{Total: 4, Worst: a["quotas"].(wire.QuotaList).Quotas}
 }
 
-// history makes figures that go up and down, with a gap where the master was away.
+// history returns made-up time series that go up and down, with a gap where the master was down.
 func history(args url.Values) any {
 	steps := map[string]struct{ step, n int }{"hour": {1, 3600}, "day": {60, 1440}, "month": {1800, 1488}, "years": {86400, 1100}}
 	span := steps["hour"]
@@ -194,7 +194,8 @@ func history(args url.Values) any {
 	return h
 }
 
-// troubled has lost a chunkserver, a disk and a chunk, another disk is full, one is slow, a mount is gone.
+// troubled returns the answers of a cluster that has lost a chunkserver, a disk, a chunk and a mount. Another disk is
+// full, and one is slow.
 func troubled() answers {
 	a := busy(6, 4)
 	s := status(a)
@@ -262,7 +263,7 @@ func moving(a answers) {
 	}}
 }
 
-// leaderless has a standby that passes on what the last leader said.
+// leaderless returns the answers of a standby without a leader, which repeats the last leader's status.
 func leaderless() answers {
 	a := busy(3, 2)
 	s := status(a)
@@ -278,7 +279,7 @@ func leaderless() answers {
 	return a
 }
 
-// older is a cluster whose master knows only the status, and less of it.
+// older returns the answers of an older master, which offers only the status, with fewer fields.
 func older() answers {
 	s := status(troubled())
 	s.Safe, s.Advice, s.Repair, s.Classes = "", nil, nil, nil
@@ -291,7 +292,7 @@ func older() answers {
 	return answers{"status": s}
 }
 
-// wordy is a cluster in trouble whose names are as long as those of real ones.
+// wordy returns the answers of a troubled cluster whose names are as long as real ones.
 func wordy() answers {
 	const version = "0.0.0+20261226010219.g1234567"
 	a := troubled()
@@ -314,10 +315,10 @@ func wordy() answers {
 	return a
 }
 
-// evil is what users and other hosts may call things: markup, quotes, control characters, other directions.
+// evil is a name that users or other hosts could choose, with markup, quotes, control characters and bidi overrides.
 const evil = `<img src=x onerror="document.title='owned'">"'&amp;` + "\u202egnp.\u2066\n\t\x1b[31m`$(id)`\u200b\xfc</script><script>fail()</script>"
 
-// hostile has such a name wherever there can be one.
+// hostile returns the answers of a cluster that has the name evil wherever a name can be.
 func hostile() answers {
 	a := troubled()
 	s := status(a)

@@ -19,7 +19,8 @@ func TestPictures(t *testing.T) {
 	}
 	sizes := map[string][2]int64{"phone": {390, 844}, "laptop": {1366, 768}, "desktop": {1440, 900}, "wall": {2560, 1440}}
 	clusters := map[string]func() answers{"busy": func() answers { return busy(6, 4) }, "trouble": troubled, "wordy": wordy, "leaderless": leaderless, "empty": empty, "older": older, "hostile": hostile, "large": func() answers { return busy(1000, 12) }}
-	only := strings.Fields(os.Getenv("VARVE_PICTURES_OF")) // as in "busy/disks/phone/dark"; none: all of the cluster in trouble
+	// Pictures are named as in "busy/disks/phone/dark". The default is all those of the troubled cluster.
+	only := strings.Fields(os.Getenv("VARVE_PICTURES_OF"))
 	if len(only) == 0 {
 		for _, view := range views {
 			only = append(only, "trouble/"+view+"/laptop/light", "trouble/"+view+"/phone/dark")

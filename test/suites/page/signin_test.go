@@ -12,7 +12,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// statusOnly is a master that knows no other question.
+// statusOnly is a fake master that answers only the request for the status.
 type statusOnly struct{ status *wire.Status }
 
 func (m statusOnly) Status() *wire.Status { return m.status }

@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// TestAddress sorts, filters and goes back: all of it is in the address.
+// TestAddress checks that the URL keeps the sort order and the filter, so that going back restores them.
 func TestAddress(t *testing.T) {
 	p := open(t, busy(20, 4), "servers")
 	first := func(want string) {
@@ -42,7 +42,7 @@ func TestAddress(t *testing.T) {
 	first("10.0.1.21:9422")
 }
 
-// TestAsksOnlyWhatItShows watches the requests.
+// TestAsksOnlyWhatItShows checks that the page requests only the data of the view that it shows.
 func TestAsksOnlyWhatItShows(t *testing.T) {
 	p := open(t, busy(3, 2), "masters")
 	p.see("node1 leads")
@@ -65,7 +65,7 @@ func TestAsksOnlyWhatItShows(t *testing.T) {
 	}
 }
 
-// TestCommand copies one in the way that works without TLS.
+// TestCommand checks that a suggested command can be copied without the clipboard API, which needs TLS.
 func TestCommand(t *testing.T) {
 	p := open(t, troubled(), "")
 	p.see("ssh store2")
@@ -88,7 +88,7 @@ func TestChart(t *testing.T) {
 	p.until(values + ".every((v) => v && v !== '–')") // all charts show the same moment
 	x, y = at(0.36)
 	p.do(chromedp.MouseEvent("mouseMoved", x, y))
-	p.until(values + ".every((v) => v === '–')") // nothing is known of it
+	p.until(values + ".every((v) => v === '–')") // there is no data for that moment
 	x, y = at(0.5)
 	p.do(chromedp.MouseClickXY(x, y))
 	p.until("/at=\\d+/.test(location.hash)")
@@ -99,7 +99,7 @@ func TestChart(t *testing.T) {
 	p.until("!location.hash.includes('at=') && " + values + ".every((v) => v === '')")
 }
 
-// TestLargeCluster has 12,000 disks. What is made for them stays small, wherever the table stands.
+// TestLargeCluster checks that with 12,000 disks the page has few DOM elements, wherever the table is scrolled to.
 func TestLargeCluster(t *testing.T) {
 	p := open(t, busy(1000, 12), "")
 	few := func(where string) {
@@ -128,7 +128,7 @@ func TestLargeCluster(t *testing.T) {
 	few("a filtered view")
 }
 
-// TestMasterGone has a master that stops to answer, and comes back.
+// TestMasterGone checks the page while the master stops answering, and when it comes back.
 func TestMasterGone(t *testing.T) {
 	a, gone := busy(3, 2), atomic.Bool{}
 	s := a["status"]
@@ -146,7 +146,7 @@ func TestMasterGone(t *testing.T) {
 	p.see("All data is safe")
 }
 
-// TestWrongAddresses has some that no link leads to.
+// TestWrongAddresses opens URLs to which no link of the page leads.
 func TestWrongAddresses(t *testing.T) {
 	p := open(t, busy(3, 2), "constructor")
 	p.see("All data is safe")
@@ -167,7 +167,7 @@ func TestWrongAddresses(t *testing.T) {
 	}
 }
 
-// TestRefreshDisturbsNobody: what somebody has focused, typed or selected outlives new answers.
+// TestRefreshDisturbsNobody checks that a refresh keeps the user's focus, typed text and selection.
 func TestRefreshDisturbsNobody(t *testing.T) {
 	a := busy(20, 2)
 	s, n := status(a), atomic.Uint64{}
@@ -192,7 +192,7 @@ func TestRefreshDisturbsNobody(t *testing.T) {
 	p.until("document.activeElement.innerText === 'backup:/mnt/varve' && getSelection().toString() === 'backup:/mnt/varve'")
 }
 
-// TestYoungHistory has seen a few minutes only: charts begin there.
+// TestYoungHistory checks that charts begin at the first sample if the history is only a few minutes long.
 func TestYoungHistory(t *testing.T) {
 	a := busy(3, 2)
 	a["history"] = func(args url.Values) any {

@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// views are all in the navigation, by what is written there.
+// views lists all views of the page, by their labels in the navigation.
 var views = []string{
 	"overview", "now", "charts", "servers", "disks", "chunks", "space", "mounts", "operations", "files", "masters",
 	"moves", "events",
@@ -21,7 +21,7 @@ var titles = map[string]string{
 	"moves": "Moves", "events": "Events",
 }
 
-// walk clicks through all views, and looks in each for what wants says.
+// walk clicks through all views, and checks that each shows the texts that wants has for it.
 func walk(t *testing.T, a answers, wants map[string][]string) *tab {
 	t.Helper()
 	p := open(t, a, "")
@@ -92,7 +92,7 @@ func TestClusterInTrouble(t *testing.T) {
 	p.click("See the files")
 	p.see("/projects/p1/data.bin /projects/links/same.bin")
 	p.click("Chunkservers")
-	p.click("10.0.1.22:9422") // the one that is lost: which files wait for it?
+	p.click("10.0.1.22:9422") // the lost chunkserver, to see which files wait for it
 	p.see("Files that wait for it", "/projects/p1/data.bin", "14 min ago", "server-lost")
 	p.click("/data/disk1")
 	p.see("Disk /data/disk1 of 10.0.1.22:9422 down", "of pass 10")
@@ -112,8 +112,8 @@ func TestClusterWithoutLeader(t *testing.T) {
 		([what, part]) => getComputedStyle(document.querySelector(what) ?? document.body)[part] === 'rgb(179, 38, 30)')`) // red
 }
 
-// TestNoColumnIsCutOff: with names of real lengths every table fits a common screen. The columns that were left out for
-// that are offered.
+// TestNoColumnIsCutOff: with names of real lengths every table fits a common screen. The page offers the columns that
+// it has left out to make it fit.
 func TestNoColumnIsCutOff(t *testing.T) {
 	p := open(t, wordy(), "")
 	p.do(chromedp.EmulateViewport(1440, 900))

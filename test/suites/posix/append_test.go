@@ -91,14 +91,14 @@ func testAsyncReadsOfLog(t *testing.T, p pair) {
 	}
 }
 
-// Each write of a mount makes its kernel discard the sizes that it has asked for. Reads and SEEK_END still see every
+// Each write of a mount makes its kernel discard the sizes in pending answers. Reads and SEEK_END still see every
 // append that has returned.
 func testFinishedAppends(t *testing.T, p pair) {
 	a, b := p.at("log")
 	followAppends(t, 40, []string{a, b}, []string{a, a, b, b})
 }
 
-// On one mount, with readers that were there first.
+// Readers see every append that has returned, when they share the appender's mount and have opened the file first.
 func testFollowedAppends(t *testing.T, p pair) {
 	a, _ := p.at("log")
 	followAppends(t, 500, []string{a}, []string{a, a})
@@ -114,7 +114,8 @@ func needMappableDirect(t *testing.T) {
 	}
 }
 
-// A reader that is preempted while it holds the last page would take zeros for the appends of that time.
+// A reader that opens a file while it is open for appending bypasses the page cache. Otherwise, if preempted while it
+// holds the last page, it would read zeros for the appends of that time.
 func testOpenedBesideAppender(t *testing.T, p pair) {
 	needMappableDirect(t)
 	a, _ := p.at("log")
@@ -128,7 +129,7 @@ func testOpenedBesideAppender(t *testing.T, p pair) {
 	want(t, "cached pages", hasPage(t, reader), false)
 }
 
-// followAppends has each writer append so many records, while each reader looks at the end of the file.
+// followAppends has each writer append the given number of records, while each reader looks at the end of the file.
 func followAppends(t *testing.T, records int, writers, readers []string) {
 	record := []byte("a record\n")
 	write(t, writers[0], "")
@@ -165,7 +166,7 @@ func followAppends(t *testing.T, records int, writers, readers []string) {
 					t.Error(err)
 				}
 				finished.Add(int64(len(record)))
-				time.Sleep(20 * time.Microsecond) // the others take a turn
+				time.Sleep(20 * time.Microsecond) // lets the other goroutines take a turn
 			}
 		})
 	}
@@ -174,8 +175,8 @@ func followAppends(t *testing.T, records int, writers, readers []string) {
 	reading.Wait()
 }
 
-// The file grows without a revocation, so the kernel keeps the size from the open. A write behind that must not clear
-// the appended bytes in its page.
+// The file grows without a revocation, so the kernel keeps the size from the open. A write beyond that old size must
+// not clear the appended bytes in its page.
 func testOpenedBesideWriter(t *testing.T, p pair) {
 	a, b := p.at("log")
 	writer, got := open(t, a, os.O_WRONLY|os.O_CREATE), make([]byte, 2)

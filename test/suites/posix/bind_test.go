@@ -20,7 +20,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// askMount puts a tool's question on the calling thread, which may have another user, root or mount namespace.
+// askMount sends a tool's request to the mount from the calling thread, which may have another user, root or mount
+// namespace.
 func askMount(f *os.File, q wire.Tool, args, answer any) (err error) {
 	if q.Args, err = json.Marshal(args); err != nil {
 		return err
@@ -36,7 +37,8 @@ func askMount(f *os.File, q wire.Tool, args, answer any) (err error) {
 	return json.Unmarshal(r.Piece, answer)
 }
 
-// confinement is a directory that a container gets, with files inside and outside of it, living and removed.
+// confinement is a directory to bind-mount as for a container, with existing and removed files inside and outside of
+// it.
 type confinement struct {
 	top, dir string
 	inos     map[string]uint64
@@ -61,7 +63,8 @@ func newConfinement(t *testing.T, mnt, name string) *confinement {
 	return c
 }
 
-// check asks about everything through c.dir, which the calling thread has at root. known: the mount can tell its root.
+// check makes the tools' requests through root, where the calling thread sees c.dir, and checks that none reaches
+// outside. known says whether the mount can determine the root of that bind mount.
 func (c *confinement) check(root string, known bool) error {
 	dir, err := os.Open(root)
 	if err != nil {
@@ -124,7 +127,7 @@ func unshared(flags int, do func() error) error {
 	result := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()            // never unlocked: the thread ends with the goroutine
-		if unix.Gettid() == os.Getpid() { // /proc/self shows what this one has, and it does not end
+		if unix.Gettid() == os.Getpid() { // not on the main thread: /proc/self shows its state, and it never ends
 			defer runtime.UnlockOSThread()
 			result <- unshared(flags, do)
 			return
@@ -148,7 +151,7 @@ func TestBindMountConfinesTools(t *testing.T) {
 	run("Root", func(t *testing.T, c *confinement) error { return c.check(bind(t, c.dir), true) })
 	run("User", func(t *testing.T, c *confinement) error {
 		point := bind(t, c.dir)
-		must(t, os.Chmod(c.top, 0o700)) // which does not concern the bind mount
+		must(t, os.Chmod(c.top, 0o700)) // a closed parent must not affect the bind mount
 		return as(1000, 1000, func() error { return c.check(point, true) })
 	})
 	run("Renamed", func(t *testing.T, c *confinement) error {
@@ -158,7 +161,7 @@ func TestBindMountConfinesTools(t *testing.T) {
 	})
 	run("RenamedByAnotherMount", func(t *testing.T, c *confinement) error {
 		point := bind(t, c.dir)
-		// The path that this kernel has for the bind mount leads to the directory that was outside then.
+		// After these renames, the path that this kernel has cached for the bind mount leads to its former parent.
 		must(t, os.Rename(filepath.Join(other, "RenamedByAnotherMount"), other+"/aside"))
 		must(t, os.Rename(filepath.Join(other, "aside", filepath.Base(c.dir)), other+"/inner"))
 		must(t, os.Mkdir(filepath.Join(other, "RenamedByAnotherMount"), 0o777))
@@ -245,7 +248,8 @@ func checkConfinedLists(t *testing.T, c *confinement) error {
 	return nil
 }
 
-// TestBindMountOfUnseenCallers: a read-only bind mount holds, and a writable one works, where /proc shows no route.
+// TestBindMountOfUnseenCallers: a read-only bind mount refuses changes, and a writable one allows them, also if the
+// mount cannot see the caller in /proc.
 func TestBindMountOfUnseenCallers(t *testing.T) {
 	mnt := rig.Start(t, rig.Options{Servers: 1}).MountWith(t, rig.MountOptions{OwnPIDs: true}).Dir
 	write(t, mnt+"/file", "text")

@@ -22,23 +22,23 @@ import (
 	"github.com/varvefs/varve/test/rig/seeds"
 )
 
-// copiers are programs that copy $1 to $2 with all that a file can have.
+// copiers are commands that copy $1 to $2 with all attributes.
 var copiers = map[string]string{
 	"cp":    `cp -a "$1" "$2"`,
 	"rsync": `rsync -aAXH "$1/" "$2/"`,
 	"tar":   `mkdir "$2" && tar --xattrs --xattrs-include='*' --acls -C "$1" -cf - . | tar --xattrs --xattrs-include='*' --acls -C "$2" -xpf -`,
 }
 
-// TestCopies copies a tree that has one of everything, and compares what another mount sees with a local
-// copy: after a copy in peace, after one for which there was no master, so that nothing in it waits for one, after
-// one in which the master was killed, and after kill -9 of the mount.
+// TestCopies copies a tree with every kind of file, and compares what another mount sees with a local copy. It does so
+// after an undisturbed copy, after a copy while the master is down (which must not wait for it), after a copy during
+// which the master was killed, and after kill -9 of the mount.
 func TestCopies(t *testing.T) { seeds.Run(t, testCopies) }
 
 func testCopies(t *testing.T, seed uint64) {
 	local := t.TempDir()
 	source := filepath.Join(local, "source")
 	plant(t, rand.New(rand.NewPCG(seed, 0)), source, 1)
-	c := rig.Start(t, rig.Options{SessionLease: time.Minute}) // rights last while the master is away
+	c := rig.Start(t, rig.Options{SessionLease: time.Minute}) // capabilities last while the master is down
 	m, other := c.MountWith(t, rig.MountOptions{}), c.Mount(t)
 	for name, script := range copiers {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func testCopies(t *testing.T, seed uint64) {
 			copyTo(m.Dir, name+"-killed", func() {})
 			m.Kill()
 			m.Start()
-			// Bytes that nobody has synced may be lost.
+			// Unsynced bytes may be lost.
 			same(t, "after kill -9 of the mount", describe(t, filepath.Join(other, name+"-killed"), false), describe(t, filepath.Join(local, name), false))
 		})
 	}
@@ -94,7 +94,7 @@ func plant(t *testing.T, r *rand.Rand, dir string, depth int) {
 		case kind == 1:
 			must(t, unix.Mkfifo(path, 0o644))
 		case kind == 2 && i > 0:
-			// A directory has no second name, and then the next link finds nothing.
+			// Linking a directory fails with EPERM, and then a link to that missing name fails, too.
 			if err := os.Link(filepath.Join(dir, fmt.Sprint("n", i-1)), path); err != nil && !errors.Is(err, unix.EPERM) && !errors.Is(err, unix.ENOENT) {
 				t.Fatal(err)
 			}
@@ -152,7 +152,7 @@ func randomACL(r *rand.Rand) []byte {
 	}.Encode()
 }
 
-// describe says of each name below a directory what a copy must have, bytes only if asked for.
+// describe returns, for each name below dir, the properties that a copy must keep. Contents count only if bytes is set.
 func describe(t *testing.T, dir string, bytes bool) map[string]string {
 	t.Helper()
 	all, first := map[string]string{}, map[uint64]string{}

@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// handleOf is what an NFS server gives its clients for a file.
+// handleOf returns the file handle of a path, as an NFS server gives it to its clients.
 func handleOf(t *testing.T, path string) unix.FileHandle {
 	t.Helper()
 	h, _, err := unix.NameToHandleAt(unix.AT_FDCWD, path, 0)
@@ -62,7 +62,7 @@ func TestFileHandles(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: a directory: %v", where, err)
 		}
-		// The kernel has found the way up to the root.
+		// The kernel must have reconnected the directory to the mount's root.
 		path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(d.Fd())))
 		must(t, err)
 		want(t, where+": path", path, filepath.Join(dir, above, "sub/deep"))
@@ -77,7 +77,7 @@ func TestFileHandles(t *testing.T) {
 	check("new mount", b, "x")
 	must(t, os.Rename(filepath.Join(a.Dir, "x/sub"), filepath.Join(a.Dir, "y/sub")))
 	check("moved", a.Dir, "y")
-	stat(t, filepath.Join(b, "y/sub/deep")) // until somebody goes the new way, the kernel there names the old one
+	stat(t, filepath.Join(b, "y/sub/deep")) // b's kernel shows the old path until the new one is looked up
 	check("moved elsewhere", b, "y")
 	check("moved, new mount", c.Mount(t), "y")
 
@@ -85,14 +85,15 @@ func TestFileHandles(t *testing.T) {
 	if _, err := byHandle(t, c.Mount(t), gone, unix.O_RDONLY); !errors.Is(err, unix.ESTALE) {
 		t.Errorf("a file that is gone: %v", err)
 	}
-	// What lies above a mount of a directory is not in it.
+	// A mount of a subdirectory does not open handles of files outside it.
 	part := c.MountWith(t, rig.MountOptions{Path: "/y/sub"}).Dir
 	if _, err := byHandle(t, part, handleOf(t, filepath.Join(b, "x")), unix.O_RDONLY|unix.O_DIRECTORY); !errors.Is(err, unix.ESTALE) {
 		t.Errorf("a directory that is not in what is mounted: %v", err)
 	}
 }
 
-// TestGenerationOfRoot: a new kernel corrects any other than 0, so only the answer itself shows it.
+// TestGenerationOfRoot checks that the root inode has the generation 0. It reads the debug log, since a new kernel
+// silently corrects any other value.
 func TestGenerationOfRoot(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	first, m := c.Mount(t), c.MountWith(t, rig.MountOptions{Options: "debug"})

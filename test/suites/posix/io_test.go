@@ -20,7 +20,7 @@ import (
 	"github.com/varvefs/varve/test/rig/seeds"
 )
 
-// TestIO is everything about bytes on one mount.
+// TestIO tests reading and writing of file data on one mount.
 func TestIO(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 2})
 	mnt := c.Mount(t)
@@ -53,7 +53,7 @@ func TestIO(t *testing.T) {
 	}
 }
 
-// noise is n bytes that are the same for the same seed.
+// noise returns n pseudo-random bytes that depend only on the seed.
 func noise(seed uint64, n int) []byte {
 	r := rand.New(rand.NewPCG(seed, 0))
 	b := make([]byte, n)
@@ -89,7 +89,7 @@ func testMmap(t *testing.T, dir string) {
 	want(t, "bytes at last", bytes.Equal(got, data), true)
 }
 
-// A mapping of a file that is open for appending only, as logs are.
+// A file that is open with O_APPEND, as logs are, can be mapped, and the mapping shows later appends.
 func testMmapAppended(t *testing.T, dir string) {
 	name := filepath.Join(dir, "file")
 	f := open(t, name, os.O_RDWR|os.O_CREATE|os.O_APPEND)
@@ -104,14 +104,13 @@ func testMmapAppended(t *testing.T, dir string) {
 	want(t, "mapped after an append", string(m[:12]), "first second")
 }
 
-// Files whose reads and writes go around the page cache can be mapped all the same,
-// and what is written in either way is seen in the other, and by who has the file open
-// as usual.
+// A file whose reads and writes bypass the page cache can still be mapped. Writes through the mapping and through the
+// descriptor are visible to each other, and to a descriptor that uses the page cache.
 func testMmapAround(t *testing.T, dir string) {
 	for what, flag := range map[string]int{"O_DIRECT": unix.O_DIRECT, "O_APPEND": unix.O_APPEND} {
 		name := filepath.Join(dir, what)
 		must(t, os.WriteFile(name, make([]byte, 8192), 0o644))
-		cached := open(t, name, os.O_RDONLY) // beside an appender it would go around the cache
+		cached := open(t, name, os.O_RDONLY) // opened after an appender, it would bypass the cache
 		f := open(t, name, os.O_RDWR|flag)
 		other := open(t, name, os.O_RDWR|unix.O_DIRECT)
 		m, err := unix.Mmap(int(f.Fd()), 0, 8192, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -140,8 +139,8 @@ func testMmapAround(t *testing.T, dir string) {
 	}
 }
 
-// answers breaks a mount off that does not answer what do asks of it: the test would
-// not end otherwise, nor would any sync(2) of this host.
+// answers runs do, and fails the test and aborts the mount if that hangs. Otherwise the test would never end, nor would
+// any sync(2) on this host.
 func answers(t *testing.T, mnt string, do func()) {
 	t.Helper()
 	slow := time.AfterFunc(latency.Bound(30*time.Second), func() {
@@ -221,8 +220,7 @@ func testDirectParallel(t *testing.T, dir string) {
 	}
 }
 
-// Readers through the page cache see what is written around it, at once, also
-// when they read the same pages all the time.
+// Readers through the page cache see direct writes at once, also when they read the same pages all the time.
 func testDirectAndCached(t *testing.T, dir string) {
 	name := filepath.Join(dir, "file")
 	must(t, os.WriteFile(name, make([]byte, 8192), 0o644))
@@ -264,11 +262,11 @@ func readAllTheTime(t *testing.T, name string) (stop func()) {
 	return sync.OnceFunc(func() { close(end); all.Wait() })
 }
 
-// The same for appends, which go around the page cache, too.
+// Readers through the page cache see appends at once, although appends bypass the cache.
 func testAppendAndCached(t *testing.T, dir string) {
 	name := filepath.Join(dir, "file")
 	write(t, name, "")
-	cached := open(t, name, os.O_RDONLY) // beside an appender it would go around the cache
+	cached := open(t, name, os.O_RDONLY) // opened after an appender, it would bypass the cache
 	stop := readAllTheTime(t, name)
 	defer stop()
 	log := open(t, name, os.O_WRONLY|os.O_APPEND)
@@ -374,7 +372,8 @@ func testZeroRange(t *testing.T, dir string) {
 	wantText(t, name, string(data)+string(make([]byte, 1<<20+100)))
 }
 
-// A mapping goes by the kernel's size, and does not ask for a newer one.
+// A copy_file_range that extends a file updates the kernel's size, since a mapping uses that size without asking the
+// mount.
 func testCopyExtends(t *testing.T, dir string) {
 	page := int64(os.Getpagesize())
 	write(t, dir+"/file", "text")
@@ -534,8 +533,8 @@ func testFarAway(t *testing.T, dir string) {
 	}
 }
 
-// testMappedTimes: a time that was set stays, though pages that were changed before are written
-// behind it, unless they are changed again.
+// testMappedTimes: an mtime that was set explicitly stays when mapped pages that were changed earlier are written back,
+// unless they are changed again.
 func testMappedTimes(t *testing.T, dir string) {
 	name := filepath.Join(dir, "file")
 	must(t, os.WriteFile(name, noise(1, 100_000), 0o644))

@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-const keptSize = 1 << 20 // from here on copy_file_range shares chunks
+const keptSize = 1 << 20 // copy_file_range shares chunks from this size on
 
 // keptFile is a file that mount b has read, and mount a changes.
 type keptFile struct {
@@ -28,7 +28,8 @@ type keptFile struct {
 
 var keptStates = []string{"closed", "open", "mapped"}
 
-// newKeptFile returns one whose pages have outlived changes of its names and attributes.
+// newKeptFile returns a file whose cached pages on mount b have outlived changes of its names and attributes on mount
+// a.
 func newKeptFile(t *testing.T, p pair, name, state string) *keptFile {
 	k := &keptFile{T: t}
 	k.a, k.b = p.at(name + " " + state + "/f")
@@ -53,7 +54,7 @@ func newKeptFile(t *testing.T, p pair, name, state string) *keptFile {
 		must(t, os.Remove(k.a+".moved"))
 		must(t, unix.Setxattr(k.a, "user.x", []byte("x"), 0))
 	}
-	must(t, os.Chmod(k.a, 0o600)) // which leaves b without R
+	must(t, os.Chmod(k.a, 0o600)) // revokes b's capability R
 	return k
 }
 
@@ -84,7 +85,8 @@ func (k *keptFile) other() string {
 	return k.a + ".other"
 }
 
-// check compares what b shows with what a has, first by the ways that do not reach the mount. It returns the bytes.
+// check compares the file on mount b with that on a, first by the calls that b's kernel answers from its cache. It
+// returns the bytes.
 func (k *keptFile) check() []byte {
 	k.Helper()
 	direct, right := open(k, k.a, os.O_RDONLY|unix.O_DIRECT), aligned(keptSize)
@@ -111,7 +113,7 @@ func (k *keptFile) overwrite() {
 	must(k, f.Close())
 }
 
-// waysToChange leave the size as it is.
+// waysToChange are ways to change a file's bytes that leave its size as it is.
 var waysToChange = map[string]func(*keptFile){
 	"write": (*keptFile).overwrite,
 	"truncate": func(k *keptFile) {

@@ -16,7 +16,8 @@ import (
 // kernelFeatures says which calls the kernel passes on to a FUSE file system.
 type kernelFeatures struct{ tmpfile, btime, zeroRange bool }
 
-// kernel finds that out with a file system of its own, so that a fault of Varve cannot make a test skip.
+// kernel probes the kernel's FUSE features with a small file system of its own, so that a fault of Varve cannot make a
+// test skip.
 func kernel(t *testing.T) kernelFeatures {
 	t.Helper()
 	has, err := probeKernel()

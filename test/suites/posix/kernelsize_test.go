@@ -17,7 +17,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// kernelSize is the size that the kernel has, without a request.
+// kernelSize returns the file size that the kernel has cached, without a request to the mount.
 func kernelSize(t *testing.T, f *os.File) int64 {
 	var st unix.Statx_t
 	if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE, &st); err != nil {
@@ -26,7 +26,7 @@ func kernelSize(t *testing.T, f *os.File) int64 {
 	return int64(st.Size)
 }
 
-// beside runs work while each of the others is repeated.
+// beside runs work while each of the other functions is called repeatedly in the background.
 func beside(t *testing.T, work func(), others ...func() error) {
 	var all sync.WaitGroup
 	var over atomic.Bool
@@ -54,7 +54,7 @@ func testLockSetsTheSize(t *testing.T, p pair) {
 	}
 }
 
-// What a mapping shows, a program can change.
+// A store into a mapping is kept, also if it changes bytes that another mount has added beyond the old end.
 func testStorePastTheOldSize(t *testing.T, p pair) {
 	a, b := openBoth(t, p, "f")
 	putAt(t, a, 0, 2)
@@ -65,7 +65,7 @@ func testStorePastTheOldSize(t *testing.T, p pair) {
 	wantText(t, b.Name(), "xxxy")
 }
 
-// Answers to several programs overtake each other.
+// After fstat the kernel's size is at least the one shown, even if the answers to several programs overtake each other.
 func testStatsBesideAppender(t *testing.T, p pair) {
 	here, there := p.at("log")
 	log := open(t, there, os.O_WRONLY|os.O_CREATE|os.O_APPEND)
@@ -139,7 +139,7 @@ func testFollowedCachedAppends(t *testing.T, p pair) {
 	}
 }
 
-// The kernel takes no attributes while a write extends the file.
+// Another mount's chmod takes effect, although the kernel ignores new attributes while a write extends the file.
 func testModeBesideWriter(t *testing.T, p pair) {
 	a, b := openBoth(t, p, "f")
 	beside(t, func() {
@@ -163,7 +163,7 @@ func testDirectReaderFollows(t *testing.T, p pair) {
 	rig.Eventually(t, "the kernel has the size", func() bool { return kernelSize(t, a) == 4096 })
 }
 
-// hasPage says whether a page of a file is cached.
+// hasPage reports whether a page of the file is in the page cache.
 func hasPage(t *testing.T, f *os.File) bool {
 	var pages unix.Cachestat_t
 	if err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &pages, 0); err != nil {
@@ -172,7 +172,7 @@ func hasPage(t *testing.T, f *os.File) bool {
 	return pages.Cache > 0
 }
 
-// An append that took the last page from a reader would have to wait for it.
+// An append leaves a reader's cached last page alone: to drop the page, it would have to wait for the reader.
 func testAppenderBesideReader(t *testing.T, p pair) {
 	a, _ := p.at("log")
 	write(t, a, "first\n")

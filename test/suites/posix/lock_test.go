@@ -28,12 +28,12 @@ func testFlock(t *testing.T, p pair) {
 	want(t, "while it is shared", flock(fb, unix.LOCK_EX|unix.LOCK_NB), error(unix.EWOULDBLOCK))
 	must(t, flock(fa, unix.LOCK_UN))
 	must(t, flock(fb, unix.LOCK_EX|unix.LOCK_NB))
-	// The end of the open file ends the lock. It is told behind close(2).
+	// Closing the file releases its lock. The mount learns of that only after close(2) has returned.
 	fb.Close()
 	rig.Eventually(t, "the lock of a closed file ends", func() bool {
 		return flock(fa, unix.LOCK_EX|unix.LOCK_NB) == nil
 	})
-	// On one mount even at once.
+	// On the same mount, the lock is free as soon as close has returned.
 	f2 := open(t, a, os.O_RDWR)
 	for range 50 {
 		fa.Close()
@@ -42,7 +42,7 @@ func testFlock(t *testing.T, p pair) {
 	}
 }
 
-// record makes a lock of fcntl(2).
+// record returns the argument for a record lock of fcntl(2).
 func record(kind int16, start, length int64) *unix.Flock_t {
 	return &unix.Flock_t{Type: kind, Start: start, Len: length}
 }
@@ -60,7 +60,7 @@ func testRecordLocks(t *testing.T, p pair) {
 	if who.Type != unix.F_WRLCK || who.Start != 10 || who.Len != 10 {
 		t.Errorf("in the way: %+v", who)
 	}
-	// A piece out of the middle is free again.
+	// Unlocking the middle of a locked range frees only that part.
 	must(t, fcntl(fa, unix.F_SETLK, record(unix.F_UNLCK, 12, 3)))
 	must(t, fcntl(fb, unix.F_SETLK, record(unix.F_WRLCK, 12, 3)))
 	who = record(unix.F_WRLCK, 12, 3)
@@ -82,7 +82,7 @@ func testOFDLocks(t *testing.T, p pair) {
 	must(t, fcntl(fa, unix.F_OFD_SETLK, record(unix.F_WRLCK, 0, 10)))
 	want(t, "another open file", fcntl(fa2, unix.F_OFD_SETLK, record(unix.F_WRLCK, 5, 1)), error(unix.EAGAIN))
 	want(t, "the other mount", fcntl(fb, unix.F_OFD_SETLK, record(unix.F_WRLCK, 5, 1)), error(unix.EAGAIN))
-	// A record lock's rule does not hold for them: another close frees nothing.
+	// Unlike a POSIX record lock, an OFD lock survives the close of another descriptor.
 	fa2.Close()
 	want(t, "after another close", fcntl(fb, unix.F_OFD_SETLK, record(unix.F_WRLCK, 5, 1)), error(unix.EAGAIN))
 	fa.Close()
@@ -162,7 +162,7 @@ func count(path string, rounds int, lock func(f *os.File, on bool) error) error 
 	return nil
 }
 
-// A lock that somebody waits for goes to him when it is freed on the other mount.
+// A waiter gets the lock when it is released on the other mount.
 func testLockWait(t *testing.T, p pair) {
 	a, b := p.at("file")
 	fa, fb := open(t, a, os.O_RDWR|os.O_CREATE), open(t, b, os.O_RDWR)
@@ -189,8 +189,7 @@ func testLockWait(t *testing.T, p pair) {
 	}
 }
 
-// TestLocksOutliveTheMaster: a master that restarts, or another one that takes
-// over, knows no lock but from the mounts that hold them.
+// TestLocksOutliveTheMaster: a restarted or new leader learns of locks only from the mounts that hold them.
 func TestLocksOutliveTheMaster(t *testing.T) {
 	c := rig.Start(t, rig.Options{})
 	a, b := c.Mount(t), c.Mount(t)
@@ -221,7 +220,7 @@ func TestLocksOutliveTheMaster(t *testing.T) {
 	want(t, "a lock that was waited for", flock(ga, unix.LOCK_EX|unix.LOCK_NB), error(unix.EWOULDBLOCK))
 }
 
-// With local_lock the kernel keeps the locks of one kind, or of both, to itself.
+// With local_lock, the locks of one kind or of both stay in the local kernel, and other mounts do not see them.
 func TestLocalLocks(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	other := c.Mount(t)

@@ -17,8 +17,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// TestRenameBesideLockedDirectory: the kernel cannot expire a name while programs hold the lock of its directory. No call
-// may find the replaced file meanwhile, and none may fail.
+// TestRenameBesideLockedDirectory: the kernel cannot expire a name while programs hold the lock of its directory. No
+// call may find the replaced file meanwhile, and none may fail.
 func TestRenameBesideLockedDirectory(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour})
 	there := c.Mount(t)
@@ -35,7 +35,8 @@ func TestRenameBesideLockedDirectory(t *testing.T) {
 	}
 }
 
-// TestRenameBesideStarvedLookup: the kernel starts the TTL of a name when the caller's thread gets a processor again.
+// TestRenameBesideStarvedLookup: a replaced name must not stay cached, although the kernel starts a name's TTL only
+// when the thread that has looked it up gets a processor again.
 func TestRenameBesideStarvedLookup(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour})
 	here, there := c.Mount(t), c.Mount(t)
@@ -63,7 +64,8 @@ func TestRenameBesideStarvedLookup(t *testing.T) {
 		stat(t, p.a+"/old")
 		must(t, os.Remove(p.b+"/old"))
 		write(t, p.b+"/next", "new")
-		for name := range starvedNames { // without a TTL: to renew that, the kernel takes no lock
+		// Cache the names without a TTL: the kernel renews a TTL without the directory's lock.
+		for name := range starvedNames {
 			stat(t, fmt.Sprint(p.a, "/", name))
 		}
 		dirs = append(dirs, p)
@@ -79,8 +81,8 @@ func TestRenameBesideStarvedLookup(t *testing.T) {
 
 const starvedNames = 100
 
-// renameBesideStarved lets a thread of the least priority look names up beside a busy one. When it stands still, it
-// replaces the name at which that is.
+// renameBesideStarved lets a thread of the lowest priority look up names, on one processor with a busy thread. When the
+// first thread stalls, it replaces the name being looked up through the other mount, and returns that name.
 func renameBesideStarved(t *testing.T, p pair, pin func()) (name string) {
 	var all sync.WaitGroup
 	var stop atomic.Bool
@@ -111,7 +113,7 @@ func renameBesideStarved(t *testing.T, p pair, pin func()) (name string) {
 		name = fmt.Sprint("/", last%starvedNames)
 	}
 	must(t, os.Rename(p.b+"/next", p.b+name))
-	time.Sleep(20 * time.Millisecond) // an expiry that does not wait for the thread is over
+	time.Sleep(20 * time.Millisecond) // enough for an expiry that does not wait for the stalled thread
 	return name
 }
 
@@ -124,7 +126,7 @@ func renameBesideLockers(t *testing.T, p pair, changes bool) {
 	dir := open(t, p.a, os.O_RDONLY)
 	list := func() error { _, err := os.ReadDir(p.a); return err }
 	lockers := []func() error{list, list, list}
-	if changes { // these ask for the directory's attributes while they hold its lock
+	if changes { // these calls ask for the directory's attributes while they hold its lock
 		lockers = append(lockers[:1],
 			func() error { return errors.Join(unix.Mkdir(p.a+"/sub", 0o755), unix.Rmdir(p.a+"/sub")) },
 			func() error { _, err := dir.Stat(); return errors.Join(err, touch(dir)) })

@@ -26,7 +26,8 @@ func endSession(t *testing.T, c *rig.Cluster, m *rig.Mount) {
 	})
 }
 
-// wantFenced tries all I/O through a descriptor that has lost its lock. other is a file on the same mount.
+// wantFenced checks that all I/O fails with EIO through a descriptor that has lost its lock. other is a file on the
+// same mount.
 func wantFenced(t *testing.T, f, other *os.File) {
 	t.Helper()
 	fd, second := int(f.Fd()), func(_ int, err error) error { return err }
@@ -99,7 +100,7 @@ func TestLostLocks(t *testing.T) {
 	must(t, flock(held["/flock"], unix.LOCK_UN))
 	for name, lock := range kinds {
 		wantText(t, b+name, "150")
-		_ = held[name].Close() // it reports what was dropped
+		_ = held[name].Close() // Close reports the dropped writes
 		wantText(t, a.Dir+name, "150")
 		f := open(t, a.Dir+name, os.O_RDWR)
 		must(t, lock(f))

@@ -27,10 +27,12 @@ func wantForgotten(t *testing.T, f *os.File, elsewhere, old string) {
 	wantText(t, elsewhere, old)
 }
 
-// A mount gives up a write when the chunkserver stays away. The kernel has its bytes, and must not go on showing them.
+// A mount gives up a write when the chunkserver stays unreachable. The kernel has its bytes, and must not go on showing
+// them.
 func TestLostWriteLeavesThePageCache(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
-	a, b := c.MountWith(t, rig.MountOptions{Timeout: 5 * time.Second}).Dir, c.Mount(t) // load must not trip it
+	// The timeout is long enough that a busy machine does not trip it.
+	a, b := c.MountWith(t, rig.MountOptions{Timeout: 5 * time.Second}).Dir, c.Mount(t)
 	old := strings.Repeat("old ", 4096)
 	write(t, a+"/f", old)
 	f := open(t, a+"/f", os.O_RDWR)
@@ -48,7 +50,8 @@ func TestLostWriteLeavesThePageCache(t *testing.T) {
 	wantForgotten(t, f, b+"/f", old)
 }
 
-// A quota refuses a page that was changed through a mapping. The kernel takes it for written all the same.
+// A quota refuses a page that was changed through a mapping. The kernel treats the page as written, but must not go on
+// showing it.
 func TestRefusedPageLeavesThePageCache(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	a, b := c.Mount(t), c.Mount(t)
@@ -71,7 +74,7 @@ func TestRefusedPageLeavesThePageCache(t *testing.T) {
 	wantForgotten(t, f, b+"/d/f", hole)
 }
 
-// The kernel has copied the bytes of a write into its pages when the mount refuses it.
+// When the mount refuses a write, the kernel has already copied the bytes into its pages. They must not stay there.
 func TestRefusedWriteLeavesThePageCache(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	a, b := c.Mount(t), c.Mount(t)
@@ -121,7 +124,8 @@ func TestRefusedWriteLeavesThePageCache(t *testing.T) {
 	}
 }
 
-// Another mount's write makes the kernel give up a changed page, which a quota refuses after the kernel has its answer.
+// Another mount's write makes the kernel write back a dirty page. A quota refuses the page only after the kernel has
+// its answer, so fsync must report the error.
 func TestPostponedPageFailsFsync(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	a, b := c.Mount(t), c.Mount(t)

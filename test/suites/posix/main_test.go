@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m) }
 
-// notPosix lists tests of the suite that ask for what POSIX does not promise.
+// notPosix lists the tests of go-fuse's suite that ask for what POSIX does not promise.
 var notPosix = map[string]string{
 	"FcntlFlockLocksFile": "record locks of one process never exclude each other; go-fuse skips it, too",
 }

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// testMappedRecords: for a small record of a mapping the kernel asks for little more.
+// testMappedRecords: reading a small record through a mapping makes the kernel request little more than that record.
 func testMappedRecords(t *testing.T, p pair) {
 	const size, records, most = 64 << 20, 4, 512 << 10
 	a, b := p.at("set")
@@ -18,7 +18,8 @@ func testMappedRecords(t *testing.T, p pair) {
 	defer unix.Munmap(m)
 	for i := range records {
 		off := (2*i + 1) * size / (2 * records)
-		must(t, os.WriteFile(t.TempDir()+"/record", m[off:off+4096], 0o600)) // a fault in a system call stops no goroutine
+		// Touch the mapping in a system call, where a page fault does not block the Go runtime.
+		must(t, os.WriteFile(t.TempDir()+"/record", m[off:off+4096], 0o600))
 	}
 	resident, fetched := make([]byte, size/os.Getpagesize()), 0
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&m[0])), size, uintptr(unsafe.Pointer(&resident[0])))

@@ -21,8 +21,8 @@ func setRecord(kind int16, start, length int64) func(*os.File) error {
 	return func(f *os.File) error { return fcntl(f, unix.F_SETLK, record(kind, start, length)) }
 }
 
-// What a program has stored into a mapping is on the other mount when it has given up its write lock, also if the mapping
-// is read-only by then.
+// What a program has stored into a mapping is on the other mount when it has given up its write lock, also if the
+// mapping is read-only by then.
 func testMappedUnderLock(t *testing.T, p pair) {
 	setFlock := func(how int) func(*os.File) error { return func(f *os.File) error { return flock(f, how) } }
 	closeAnother := func(f *os.File) error { return open(t, f.Name(), os.O_RDONLY).Close() }
@@ -54,7 +54,8 @@ func testMappedUnderLock(t *testing.T, p pair) {
 	}
 }
 
-// An unlock drops no page that is not mapped shared, as of SQLite, or was locked only for reading.
+// An unlock keeps the cached pages of a file that is not mapped shared, such as SQLite's, or was locked only for
+// reading.
 func testUnlockKeepsPages(t *testing.T, p pair) {
 	for name, way := range map[string]struct {
 		sharing int

@@ -15,14 +15,15 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// The user whom others are mapped to.
+// The user and group to which a credential maps other users.
 const mappedUID, mappedGID = 500, 50
 
 func mappingOf(who string) *wire.Mapping {
 	return &wire.Mapping{Who: who, Uid: mappedUID, Gid: mappedGID}
 }
 
-// TestConfinedUsers has mounts with credentials, each at a of a pair whose b is the same directory for the cluster key.
+// TestConfinedUsers tests mounts whose credentials map users. In each pair, a is such a mount, and b is the same
+// directory on a mount with the cluster key.
 func TestConfinedUsers(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	whole := c.Mount(t)
@@ -91,7 +92,7 @@ func TestConfinedUsers(t *testing.T) {
 	}
 }
 
-// checkPrivateDirectory: a mapped root follows no name that the owner of a private directory has just used.
+// checkPrivateDirectory: a mapped root cannot use a name in a private directory, even if its owner has just cached it.
 func checkPrivateDirectory(t *testing.T, p pair) {
 	dir := p.a + "/private/"
 	must(t, errors.Join(os.Mkdir(p.b+"/private", 0o700), os.Chown(p.b+"/private", 1001, 1001)))
@@ -115,7 +116,7 @@ func checkPrivateDirectory(t *testing.T, p pair) {
 	}
 }
 
-// checkDirectoryMadePrivate: a mapped root follows no name that it has used before.
+// checkDirectoryMadePrivate: once a directory is private, a mapped root cannot use the names that it has cached there.
 func checkDirectoryMadePrivate(t *testing.T, p pair) {
 	denying := acl([3]uint32{aclUserObj, 7, aclNone}, [3]uint32{aclUser, 0, mappedUID}, [3]uint32{aclGroupObj, 5, aclNone},
 		[3]uint32{aclMask, 5, aclNone}, [3]uint32{aclOther, 5, aclNone})
@@ -128,7 +129,7 @@ func checkDirectoryMadePrivate(t *testing.T, p pair) {
 		write(t, p.b+name+"/file", "text")
 		stat(t, p.a+name+"/file")
 		must(t, as(1001, 1001, func() error { return hide(name) }))
-		_, _ = os.ReadDir(p.a) // brings the directory's attributes
+		_, _ = os.ReadDir(p.a) // refreshes the directory's attributes
 		_, err := os.Stat(p.a + name + "/file")
 		wantDenied(t, "root's stat in "+name, err)
 	}
@@ -224,8 +225,8 @@ func checkMapped(t *testing.T, p pair, users ...int) {
 	}
 }
 
-// checkNarrowed has root write files into a directory of his, and append to a log, until a narrower rule stops him.
-// Nothing that was answered may be missing.
+// checkNarrowed has root write files into its own directory, and append to a log, until narrow restricts the
+// credential. No write that has succeeded may be missing.
 func checkNarrowed(t *testing.T, p pair, narrow func()) {
 	must(t, os.Mkdir(p.b+"/sub", 0o755))
 	log := open(t, p.a+"/log", os.O_CREATE|os.O_WRONLY)

@@ -17,7 +17,7 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// TestNames is everything about names and attributes on one mount.
+// TestNames tests names and attributes on one mount.
 func TestNames(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 2})
 	mnt := c.Mount(t)
@@ -143,7 +143,7 @@ func testTmpfile(t *testing.T, dir string) {
 	wantText(t, name, "no name yet")
 	want(t, "mode", stat(t, name).Mode, unix.S_IFREG|0o640)
 
-	// With O_EXCL it can never get a name.
+	// With O_EXCL, an O_TMPFILE file can never get a name.
 	fd, err = unix.Open(dir, unix.O_TMPFILE|unix.O_EXCL|unix.O_RDWR, 0o600)
 	must(t, err)
 	defer unix.Close(fd)
@@ -310,7 +310,7 @@ func testKillSuid(t *testing.T, dir string) {
 		t.Helper()
 		want(t, what, stat(t, name).Mode&0o7777, mode)
 	}
-	// Root writes without losing the bits, others do not.
+	// A write clears setuid and setgid, unless root makes it.
 	set()
 	write(t, name, "root was here")
 	mode("after root", 0o6777)
@@ -381,7 +381,7 @@ func testACLDefault(t *testing.T, dir string) {
 	def := acl([3]uint32{aclUserObj, 7, aclNone}, [3]uint32{aclUser, 6, 1000}, [3]uint32{aclGroupObj, 5, aclNone},
 		[3]uint32{aclMask, 7, aclNone}, [3]uint32{aclOther, 0, aclNone})
 	must(t, unix.Setxattr(dir, "system.posix_acl_default", def, 0))
-	old := unix.Umask(0o077) // has no say where there is a default ACL
+	old := unix.Umask(0o077) // the umask is ignored under a default ACL
 	defer unix.Umask(old)
 	sub, file := filepath.Join(dir, "sub"), filepath.Join(dir, "file")
 	must(t, unix.Mkdir(sub, 0o777))
@@ -452,7 +452,7 @@ func testXattr(t *testing.T, dir string) {
 	want(t, "foreign name", unix.Setxattr(name, "system.other", nil, 0), error(unix.EOPNOTSUPP))
 }
 
-// A write by anybody takes the file's capabilities away.
+// A write by any user removes the file's Linux capabilities.
 func testCapability(t *testing.T, dir string) {
 	name := filepath.Join(dir, "file")
 	write(t, name, "#!")
@@ -533,7 +533,7 @@ func testBigDir(t *testing.T, dir string) {
 	for i := range n {
 		must(t, os.Symlink("t", filepath.Join(dir, fmt.Sprintf("link-%d", i))))
 	}
-	for range 2 { // from the master and from what was kept
+	for range 2 { // first from the master, then from the cache
 		entries, err := os.ReadDir(dir)
 		must(t, err)
 		want(t, "entries", len(entries), n)

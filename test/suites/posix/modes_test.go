@@ -10,7 +10,7 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// A mount that lacks capabilities, or is read-only, still has the bytes and modes that another mount has made.
+// A mount that lacks Linux capabilities, or is read-only, still sees the bytes and modes that another mount has set.
 func TestSlowerModes(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	there, few := c.Mount(t), []uintptr{unix.CAP_DAC_READ_SEARCH, unix.CAP_SYS_PTRACE}
@@ -70,7 +70,8 @@ func testTruncationAfterAppend(t *testing.T, p pair) {
 	}
 }
 
-// Beside a writer on another mount, a revocation overtakes the answer with the new mode.
+// A new mode takes effect although another mount is writing the file, so that a revocation overtakes the answer with
+// that mode.
 func testNewModeOfClosedFile(t *testing.T, p pair) {
 	here, there := p.at("written")
 	keepWriting(t, there)
@@ -91,7 +92,7 @@ func testNewModeOfClosedFile(t *testing.T, p pair) {
 	}
 }
 
-// A growing size makes the kernel discard that answer, too.
+// A new mode takes effect on an open file although its growing size makes the kernel discard the answer with that mode.
 func testNewModeOfOpenFile(t *testing.T, p pair) {
 	here, there := p.at("open")
 	writer := open(t, there, os.O_WRONLY|os.O_CREATE|os.O_APPEND)
@@ -108,7 +109,8 @@ func testNewModeOfOpenFile(t *testing.T, p pair) {
 	}, func() error { _, err := writer.WriteString("record\n"); return err })
 }
 
-// A lock gives the kernel the size of another user's file. The call by which the mount does that changes nothing.
+// Taking a lock refreshes the kernel's size of another user's file. The system call by which the mount does that must
+// not change the file's mode, ctime or Linux capabilities.
 func testRefreshKeepsRights(t *testing.T, p pair) {
 	here, there := p.at("program")
 	write(t, there, "a long text")

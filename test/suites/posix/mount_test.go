@@ -105,7 +105,7 @@ func TestMountPointStates(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "umount -l") {
 		t.Errorf("a stale mount: %v", err)
 	}
-	m.Start() // which cleans up
+	m.Start() // Start removes the stale mount
 	wantText(t, filepath.Join(m.Dir, "file"), "text")
 }
 
@@ -134,8 +134,8 @@ func TestKilledBehindUnmount(t *testing.T) {
 	}
 }
 
-// When nothing can be written any more, the mount can still be taken away and
-// the programs that wait get an error.
+// When nothing can be written any more, the mount can still be unmounted by force, and the programs that wait get an
+// error.
 func TestForcedUnmount(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{})
@@ -164,5 +164,5 @@ func TestForcedUnmount(t *testing.T) {
 	case <-time.After(latency.Bound(30 * time.Second)):
 		t.Error("fsync still waits")
 	}
-	m.Kill() // it would keep trying to write
+	m.Kill() // the mount would keep trying to write
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// testMovedIntoContended: a name that the kernel caches is moved to where the master revokes no names.
+// testMovedIntoContended moves a name that the kernel caches into a contended directory, where the master revokes no
+// names.
 func testMovedIntoContended(t *testing.T, p pair) {
 	a, b := p.at("shared")
 	must(t, os.Mkdir(a, 0o755))
@@ -45,12 +46,12 @@ func renameat2(from, to string, flags uint) error {
 	return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, flags)
 }
 
-// testMovedDirectory: mount a has seen a job in todo, b moves it to running, and a's next call about it finds it
-// there. The calls are the kernel's own: os.Rename would look first.
+// testMovedDirectory: mount a has seen a job in todo, b moves it to running, and a's next call about it finds it there.
+// The test makes raw system calls, since os.Rename would stat first.
 func testMovedDirectory(t *testing.T, p pair) {
 	at := stages(t, p)
 	a := func(stage, job string) string { path, _ := at(stage, job); return path }
-	moved := func(job string) { // empty if its name says so
+	moved := func(job string) { // a job whose name begins with "empty" gets no contents
 		todoA, todoB := at("todo", job)
 		must(t, os.Mkdir(todoA, 0o755))
 		if !strings.HasPrefix(job, "empty") {
@@ -128,7 +129,7 @@ func testMovedDirectory(t *testing.T, p pair) {
 	wantText(t, a("done", "file"), "file")
 }
 
-// testMovedWhileInUse: the same with a program that works in the directory, and goes on doing so.
+// testMovedWhileInUse: a program keeps working in a directory that another mount has moved.
 func testMovedWhileInUse(t *testing.T, p pair) {
 	at := stages(t, p)
 	todoA, todoB := at("todo", "job")
@@ -157,7 +158,8 @@ func testMovedBesideRename(t *testing.T, p pair) {
 	var renamer sync.WaitGroup
 	renamer.Go(func() {
 		for ; !over.Load(); there, back = back, there {
-			_, err := os.ReadDir(watched) // so that the rename waits for the master, and holds the kernel's mutex meanwhile
+			// After this listing the rename waits for the master, and holds the kernel's rename mutex meanwhile.
+			_, err := os.ReadDir(watched)
 			if err := cmp.Or(err, unix.Rename(there, back)); err != nil {
 				t.Error(err)
 				return

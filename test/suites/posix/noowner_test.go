@@ -11,7 +11,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// Under noowner a user who sets the owners that he sees changes nothing, also not right after the flag is cleared.
+// Under the flag noowner, a chown to the owners that the user sees changes nothing, even right after the flag is
+// cleared.
 func TestChownUnderNoOwner(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	path, other := filepath.Join(c.Mount(t), "file"), c.Client(t)
@@ -23,7 +24,8 @@ func TestChownUnderNoOwner(t *testing.T) {
 	for _, cleared := range []inode.Extra{0, inode.NoOwner} {
 		must(t, other.SetExtra(t.Context(), n.Attr.Ino, inode.NoOwner, 0))
 		must(t, as(1000, 3000, look))
-		must(t, as(1000, 3000, func() error { return f.Chown(1000, 3000) })) // the real owner, who sees his own group
+		// The real owner, to whom the file shows the caller's own group.
+		must(t, as(1000, 3000, func() error { return f.Chown(1000, 3000) }))
 		must(t, as(2000, 2000, look))
 		must(t, other.SetExtra(t.Context(), n.Attr.Ino, 0, cleared))
 		if err := as(2000, 2000, func() error { return f.Chown(2000, 2000) }); cleared == 0 {

@@ -34,7 +34,8 @@ func listedNumbers(t *testing.T, dir string) (numbers map[string]uint64, offset 
 func TestInodeNumbers(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour})
 	first := c.MountWith(t, rig.MountOptions{})
-	for _, name := range []string{"/a", "/b", "/c"} { // it reserves numbers, whose slots then count as used
+	// The first mount reserves inode numbers, whose slots then count as used.
+	for _, name := range []string{"/a", "/b", "/c"} {
 		write(t, first.Dir+name, "")
 	}
 	first.Stop()

@@ -13,7 +13,8 @@ import (
 	"github.com/varvefs/varve/test/rig/process"
 )
 
-// TestRootDuringOutage: the tools of mount(8) need no master, and what they are told does not concern other callers.
+// TestRootDuringOutage: mount(8) and its relatives need no master, and the answers that they get do not affect other
+// callers.
 func TestRootDuringOutage(t *testing.T) {
 	process.Need(t, "umount")
 	c := rig.Start(t, rig.Options{Servers: 1})

@@ -15,14 +15,15 @@ import (
 	"github.com/varvefs/varve/test/rig/latency"
 )
 
-// TestReadersAndDirectWriter: the mount drops the pages that a direct write has replaced, and sleeps in the kernel for
-// those that READs hold. These READs, of a disk of this host, must complete whatever thread sleeps.
+// TestReadersAndDirectWriter: to drop the pages that a direct write has replaced, the mount sleeps in the kernel until
+// the READs that hold them are done. These short-circuit READs must complete whichever thread is sleeping.
 func TestReadersAndDirectWriter(t *testing.T) {
 	const size, page, writes = 8 << 20, 4096, 25
 	c := rig.Start(t, rig.Options{Servers: 1})
 	mnt := c.Mount(t)
 	name := filepath.Join(mnt, "file")
-	stalled := time.AfterFunc(latency.Bound(2*time.Minute), func() { _ = unix.Unmount(mnt, unix.MNT_FORCE) }) // the calls fail then
+	// If the mount hangs, abort it so that the calls fail.
+	stalled := time.AfterFunc(latency.Bound(2*time.Minute), func() { _ = unix.Unmount(mnt, unix.MNT_FORCE) })
 	defer stalled.Stop()
 	data, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	must(t, err)

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestCurrentRights changes rights on mount b, while the kernel of mount a keeps its copy.
+// TestCurrentRights changes permissions on mount b, while the kernel of mount a has the old ones cached.
 func TestCurrentRights(t *testing.T) {
 	visibleAndHidden(t, func(t *testing.T, p pair, hidden bool) {
 		t.Run("FormerOwner", func(t *testing.T) { testFormerOwner(t, p) })
@@ -55,7 +55,7 @@ func keepWriting(t *testing.T, path string) {
 	})
 }
 
-// The kernel does not ask for attributes before it checks who owns an inode.
+// A former owner loses the owner's rights, although the kernel checks ownership without asking for new attributes.
 func testFormerOwner(t *testing.T, p pair) {
 	dir, _ := p.at("sticky")
 	must(t, os.Mkdir(dir, 0o777))
@@ -85,7 +85,7 @@ func testFormerOwner(t *testing.T, p pair) {
 	}
 }
 
-// Each write makes the kernel discard the attributes that it has asked for.
+// New permissions take effect, although each write makes the kernel discard the attributes in a pending answer.
 func testRightsBesideWriter(t *testing.T, p pair) {
 	a, b := p.at("written")
 	keepWriting(t, a)
@@ -110,7 +110,8 @@ func testRightsBesideWriter(t *testing.T, p pair) {
 	}
 }
 
-// So does each notification.
+// New permissions of a busy directory take effect, although each notification makes the kernel discard the attributes
+// in a pending answer.
 func testRightsOfBusyDirectory(t *testing.T, p pair) {
 	a, b := p.at("busy")
 	must(t, os.Mkdir(a, 0o777))
@@ -129,7 +130,7 @@ func testRightsOfBusyDirectory(t *testing.T, p pair) {
 	}
 }
 
-// A request names neither the caller's supplementary groups nor his capabilities.
+// Access by a supplementary group or a Linux capability still works, although a FUSE request names neither.
 func testStillAllowed(t *testing.T, p pair, hidden bool) {
 	a, b := p.at("shared")
 	keepWriting(t, a)
@@ -152,7 +153,7 @@ func testStillAllowed(t *testing.T, p pair, hidden bool) {
 		"stranger":               {syscall.SysProcAttr{Credential: user(1002)}, false},
 		"root over himself only": {rootOver(1), false},
 	} {
-		if hidden && !c.allowed { // for all the mount knows they are members
+		if hidden && !c.allowed { // the mount cannot see these callers' groups, so it admits them
 			continue
 		}
 		must(t, unix.Chmod(a, 0o644))

@@ -94,7 +94,8 @@ func useRemoved(t *testing.T, f *os.File, text, dir string) {
 	wantText(t, path, "new")
 }
 
-// testRemovedReferences refers to files on the first mount, and removes them there, which may be on either.
+// testRemovedReferences holds references to files on mount a, and removes the files in there, which may be on either
+// mount.
 func testRemovedReferences(t *testing.T, p observed, there string) {
 	here := p.a
 	texts := map[string]string{"removed": "old", "replaced": "old", "closed": "old", "large": strings.Repeat("x", 2<<20)}
@@ -111,7 +112,7 @@ func testRemovedReferences(t *testing.T, p observed, there string) {
 	for _, name := range []string{"symlink", "closed", "large", "removed"} {
 		must(t, os.Remove(filepath.Join(there, name)))
 	}
-	if there != here { // the other mount may have got the directory, and then removes async
+	if there != here { // the other mount may hold W on the directory, and remove by async operations
 		must(t, open(t, there, os.O_RDONLY).Sync())
 	}
 	useRemoved(t, refs["removed"], "old", here)

@@ -15,8 +15,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// TestReadersThroughConnections: random readers and streams, with the page cache and without, never get a page that is older
-// than another mount's last write, also when a chunkserver dies under them.
+// TestReadersThroughConnections: random readers and streams, with the page cache and without, never get a page that is
+// older than another mount's last write, also when a chunkserver dies under them.
 func TestReadersThroughConnections(t *testing.T) {
 	const size, page, rounds = 8 << 20, 4096, 3
 	c := rig.Start(t, rig.Options{Servers: 2})

@@ -15,7 +15,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// TestCallsMeetRemovals: a call on a path gets the old inode or the new one, whoever replaces the name just then.
+// TestCallsMeetRemovals: a call on a path gets the old inode or the new one, whichever mount replaces the name at that
+// moment.
 func TestCallsMeetRemovals(t *testing.T) {
 	for _, trash := range []time.Duration{time.Hour, 0} {
 		t.Run(fmt.Sprint("Trash", trash), func(t *testing.T) {

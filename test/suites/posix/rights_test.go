@@ -15,8 +15,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// TestRights is about what one change takes along with it: access lists follow the mode, a
-// change of content takes suid, sgid and file capabilities away. Both mounts have looked before.
+// TestRights tests the side effects of changes: ACLs follow the mode, and a change of contents clears suid, sgid and
+// file capabilities. Both mounts have cached the file before.
 func TestRights(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 2})
 	mount := func() string { return c.MountWith(t, rig.MountOptions{Options: "suid"}).Dir }
@@ -68,7 +68,7 @@ func testACLFollowsMode(t *testing.T, p pair) {
 	}
 	for _, m := range []struct{ mode, mask, other uint32 }{{0o600, 0, 0}, {0o640, 4, 0}, {0o666, 6, 6}, {0o660, 6, 0}} {
 		must(t, unix.Setxattr(a, name, []byte(list(6, 6, 0)), 0))
-		for _, path := range []string{b, a} { // a knows the list when it changes the mode
+		for _, path := range []string{b, a} { // so mount a has the ACL cached when it changes the mode
 			want(t, "list that was set", xattr(t, path, name), list(6, 6, 0))
 			must(t, append1000(path))
 		}
@@ -138,7 +138,7 @@ func testContentTakesRights(t *testing.T, p pair) {
 	}
 }
 
-// testTrusted: names of administrators are for them alone.
+// testTrusted: only administrators can use the extended attributes trusted.*.
 func testTrusted(t *testing.T, p pair) {
 	a, _ := p.at("file")
 	write(t, a, "")
@@ -195,7 +195,7 @@ func TestAccessTimes(t *testing.T) {
 	writer := c.Mount(t)
 	for _, m := range []struct {
 		options       string
-		first, second bool // whether the first and second read after a change count
+		first, second bool // whether the first and the second read after a change move the atime
 		dir           bool
 	}{
 		{"", true, false, true},

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel has a size of its own for each file, which another mount's changes do not reach. It discards the size in an
-// answer that a notification or a write has overtaken.
+// The kernel has a size of its own for each file, which another mount's changes do not reach. It discards the size in
+// an answer that a notification or a write has overtaken.
 
 func putAt(t *testing.T, f *os.File, off int64, n int) {
 	t.Helper()
@@ -20,7 +20,7 @@ func putAt(t *testing.T, f *os.File, off int64, n int) {
 	must(t, err)
 }
 
-// readOnce reads with a single call, which does not reach behind the end unless n does.
+// readOnce reads up to n bytes at off with a single system call.
 func readOnce(t *testing.T, f *os.File, off int64, n int) []byte {
 	t.Helper()
 	b := make([]byte, n)
@@ -67,7 +67,8 @@ func testShortenedElsewhere(t *testing.T, p pair) {
 	}
 }
 
-// A mount that only writes does not learn that the file was emptied, and its own read ends its shared W.
+// A read finds the right end of a file that another mount has emptied and both have written since. A mount that only
+// writes does not learn of the truncation, and its own read ends its shared capability W.
 func testEmptiedAndShared(t *testing.T, p pair) {
 	const long, block = 1 << 20, 5000
 	source, _ := openBoth(t, p, "source")
@@ -98,7 +99,7 @@ func testEmptiedAndShared(t *testing.T, p pair) {
 	}
 }
 
-// The writes overtake the read-ahead that comes to the end.
+// Reads stop at the end to which another mount has cut the file, even if writes overtake the read-ahead that finds it.
 func testShortenedAndRewritten(t *testing.T, p pair) {
 	const long, short, step = 8 << 20, 300_000, 16 << 10
 	a, b := openBoth(t, p, "f")
@@ -115,7 +116,7 @@ func testShortenedAndRewritten(t *testing.T, p pair) {
 	}
 }
 
-// sendfile and mappings go by the size of the last fstat.
+// sendfile and mappings use the size from the last fstat.
 func testStatSetsTheSize(t *testing.T, p pair) {
 	a, b := openBoth(t, p, "f")
 	putAt(t, a, 0, 5)
@@ -128,7 +129,7 @@ func testStatSetsTheSize(t *testing.T, p pair) {
 	want(t, "the bytes sent", n, 8192)
 }
 
-// A listing has sizes from when the directory was opened.
+// A listing must not give the kernel the old sizes from when the directory was opened.
 func testListingKeepsTheSize(t *testing.T, p pair) {
 	here, there := p.at("d")
 	must(t, os.Mkdir(there, 0o777))
@@ -144,7 +145,7 @@ func testListingKeepsTheSize(t *testing.T, p pair) {
 	want(t, "the zeros in the first page", bytes.Count(readOnce(t, a, 0, 4096), []byte{0}), 0)
 }
 
-// Newer kernels clear a page between their size and a write behind it.
+// Newer kernels zero the part of a page between their cached size and a write beyond it. That must lose no bytes.
 func testWriteInTheLastPage(t *testing.T, p pair) {
 	a, b := openBoth(t, p, "f")
 	putAt(t, a, 0, 100)
@@ -196,7 +197,7 @@ func testStoresAreCutOff(t *testing.T, p pair) {
 	}
 }
 
-// A new size makes the kernel clear what lies behind the one that it has had, also in a page that it is yet to write.
+// A new size makes the kernel zero the bytes beyond its old size, also in a dirty page. That must lose no bytes.
 func testStoreBesideAppend(t *testing.T, p pair) {
 	for how, resize := range map[string]func(*os.File) error{
 		"fchmod":    func(f *os.File) error { return f.Chmod(0o600) },

@@ -46,7 +46,8 @@ func TestSnapDir(t *testing.T) {
 	}
 }
 
-// takeSnap takes a snapshot, and leaves the directory closed.
+// takeSnap takes a snapshot of dir, and keeps no descriptor of dir open. It returns a function that removes the
+// snapshot.
 func takeSnap(t *testing.T, dir, name string) (remove func()) {
 	t.Helper()
 	at := target(t, dir)
@@ -295,7 +296,7 @@ func (s snapCase) root(t *testing.T) {
 	root := s.a + "/sub/deep"
 	remove := takeSnap(t, root, "s")
 	must(t, errors.Join(os.Remove(root+"/file"), os.Mkdir(s.a+"/sub/other", 0o755)))
-	for range 10 { // under W on both directories
+	for range 10 { // with the capability W on both directories
 		must(t, errors.Join(os.Mkdir(root+"/x", 0o755), unix.Rmdir(root+"/x")))
 		wantErrno(t, "rmdir", unix.Rmdir(root), unix.ENOTEMPTY)
 		wantErrno(t, "rename", unix.Rename(s.a+"/sub/other", root), unix.ENOTEMPTY)

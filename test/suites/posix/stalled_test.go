@@ -80,7 +80,7 @@ func TestCallsBesideStalledAppend(t *testing.T) {
 	for name, f := range logs {
 		want(t, "the kernel's size beside "+name, kernelSize(t, f), int64(len(first)))
 	}
-	thawThere := there.Freeze() // the records stay in their pages until it gives the files up
+	thawThere := there.Freeze() // the records stay in their pages until the frozen mount hands the files over
 	thawSource()
 	time.Sleep(200 * time.Millisecond)
 	thawThere()
@@ -113,7 +113,7 @@ func TestSizeBesideLockedRoot(t *testing.T) {
 	want(t, "the kernel's size", kernelSize(t, a), 1)
 }
 
-// asyncReader makes a file and opens it. The result reads it by io_submit.
+// asyncReader creates and opens a file, and returns a function that reads it by io_submit.
 func asyncReader(t *testing.T, path string) func() error {
 	write(t, path, "")
 	row := calls.Named("read/aio/O_RDWR")
@@ -138,7 +138,7 @@ func mapUnread(t *testing.T, path string, size int) (data []byte) {
 	return data
 }
 
-// awaitSleep runs a read, write or unlink in the background, and returns when that has gone to sleep for good.
+// awaitSleep runs a read, write or unlink in the background, and returns once the call stays blocked.
 func awaitSleep(t *testing.T, group *sync.WaitGroup, call func()) {
 	t.Helper()
 	thread := make(chan int)
@@ -169,7 +169,7 @@ func awaitSleep(t *testing.T, group *sync.WaitGroup, call func()) {
 }
 
 // The kernel has locked a page for a READ that it cannot send yet. A revocation gives up waiting for that page, and so
-// has not dropped those behind it. fstat must wait for them.
+// has not dropped the later pages. fstat must wait until they are dropped.
 func TestStatBehindStalledDrop(t *testing.T) {
 	const page = 4096
 	c := rig.Start(t, rig.Options{Servers: 1})
@@ -180,7 +180,8 @@ func TestStatBehindStalledDrop(t *testing.T) {
 			_, err := f.WriteString(strings.Repeat("o", 512*page))
 			return errors.Join(err, f.Sync())
 		}))
-		files[name] = open(t, filepath.Join(here, name), os.O_RDWR) // a reader beside a writer would bypass the cache
+		// O_RDWR, since a read-only open would bypass the cache while another mount writes.
+		files[name] = open(t, filepath.Join(here, name), os.O_RDWR)
 		must(t, unix.Fadvise(int(files[name].Fd()), 0, 0, unix.FADV_RANDOM))
 	}
 	readPage := func(name string, index int64) string {
@@ -190,7 +191,7 @@ func TestStatBehindStalledDrop(t *testing.T) {
 		}
 		return string(text)
 	}
-	readPage("slow", 300) // the other mount gives its files up
+	readPage("slow", 300) // makes the other mount hand its files over
 	want(t, "before", readPage("changed", 300), "ooo")
 	writer := open(t, filepath.Join(there, "changed"), os.O_WRONLY)
 
@@ -209,7 +210,7 @@ func TestStatBehindStalledDrop(t *testing.T) {
 	want(t, "after fstat", readPage("changed", 300), "new")
 }
 
-// For chattr the kernel opens a file while it holds its lock.
+// chattr must not hang, although the kernel opens the file for it while holding the inode's lock.
 func TestFlagsOfFileThatHasGrown(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	a, b := pair{c.Mount(t), c.Mount(t)}.at("log")
@@ -217,7 +218,7 @@ func TestFlagsOfFileThatHasGrown(t *testing.T) {
 	write(t, b, "grown")
 	finishes(t, func() {
 		const appendOnly = 0x20
-		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, appendOnly) // it only has to return
+		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, appendOnly) // the call only has to return
 	})
 	wantText(t, a, "grown")
 }

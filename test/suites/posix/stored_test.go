@@ -30,11 +30,11 @@ func visibleAndHidden(t *testing.T, test func(t *testing.T, p pair, hidden bool)
 	}
 }
 
-// eachCall runs a test for the matching rows of the table of calls, each on an empty file of its own.
+// eachCall runs a test for each row of test/stress/calls that matches pattern, each on an empty file of its own.
 func eachCall(t *testing.T, p pair, pattern string, test func(t *testing.T, r *calls.Row, a, b *calls.File)) {
 	rows, err := calls.Select(pattern, "")
 	if err != nil {
-		t.Log(err) // this kernel lacks them
+		t.Log(err) // this kernel supports none of the rows
 		return
 	}
 	rows.Where(func(r *calls.Row) bool {
@@ -52,12 +52,14 @@ func eachCall(t *testing.T, p pair, pattern string, test func(t *testing.T, r *c
 	})
 }
 
-// The kernel follows a failed direct write with a truncation to the size that it knows.
+// The kernel follows a failed direct write with a truncation to its cached size. That must not cut off other mounts'
+// data.
 func TestFailedWriteCutsNothing(t *testing.T) {
 	visibleAndHidden(t, func(t *testing.T, p pair, _ bool) {
 		quota := wire.QuotaArgs{Of: wire.QuotaOfDir, Hard: map[string]*uint64{"length": new(uint64(calls.QuotaLength))}}
 		dir := open(t, p.a, os.O_RDONLY)
-		_ = unix.Fsetxattr(int(dir.Fd()), wire.ToolRouteXattr, []byte{1, 0, 0, 0, 0, 0, 0, 0}, 0) // the question tells
+		// If this fails, so does the request below.
+		_ = unix.Fsetxattr(int(dir.Fd()), wire.ToolRouteXattr, []byte{1, 0, 0, 0, 0, 0, 0, 0}, 0)
 		must(t, askMount(dir, wire.Tool{What: wire.AskSetQuota}, quota, &wire.QuotaInfo{}))
 		eachCall(t, p, "EDQUOT|EFAULT", func(t *testing.T, r *calls.Row, a, b *calls.File) {
 			must(t, appendText(b.Path, "synced", os.O_SYNC))
@@ -72,7 +74,7 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 			defer appender.Wait()
 			log := open(t, b.Path, os.O_WRONLY|os.O_APPEND)
 			for i := range records {
-				if i%4 != 0 { // then the rollback names the size that the file has until the append
+				if i%4 != 0 { // then the kernel's rollback names the size from just before the append
 					must(t, unix.Stat(a.Path, new(unix.Stat_t)))
 				}
 				appender.Go(func() {
@@ -110,7 +112,7 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 			}
 		})
 
-		// A program's own truncation to that size counts, also right after a failed write.
+		// A program's own truncation to the kernel's cached size takes effect, also right after a failed write.
 		a, b := p.at("cut")
 		fd := int(open(t, a, os.O_CREATE|os.O_WRONLY|unix.O_DIRECT).Fd())
 		for range 5 {
@@ -123,7 +125,7 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 	})
 }
 
-// numbered is a record whose sectors each name their writer and their place.
+// numbered returns a record in which each sector names its writer and its position.
 func numbered(writer byte, size int) []byte {
 	record := make([]byte, size)
 	for i := 0; i+3 <= size; i += 512 {
@@ -132,7 +134,7 @@ func numbered(writer byte, size int) []byte {
 	return record
 }
 
-// appendTogether has two mounts append so many records, and checks what is stored.
+// appendTogether returns a test in which two mounts each append count records, and which checks what is stored.
 func appendTogether(count, size int) func(t *testing.T, r *calls.Row, a, b *calls.File) {
 	return func(t *testing.T, r *calls.Row, a, b *calls.File) {
 		files, records := []*calls.File{a, b}, [][]byte{numbered(0, size), numbered(1, size)}
@@ -159,7 +161,8 @@ func appendTogether(count, size int) func(t *testing.T, r *calls.Row, a, b *call
 	}
 }
 
-// The kernel splits these appends into several requests. A hold ends after 8 MiB, which is inside the large ones.
+// Appends stay whole, although the kernel splits them into several requests. The mount holds a file for appends up to 8
+// MiB at a time, a limit that falls inside one of the large records.
 func TestAppendsStayWhole(t *testing.T) {
 	visibleAndHidden(t, func(t *testing.T, p pair, hidden bool) {
 		eachCall(t, p, "^append/(write/(F_SETFL=)?|aio/)O_APPEND$", appendTogether(6, 3<<20+512))
@@ -188,7 +191,7 @@ func submit(t *testing.T, writes ...iocb) {
 	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, 8, uintptr(unsafe.Pointer(&context)), 0); errno != 0 {
 		t.Skip("io_setup: ", errno)
 	}
-	defer func() { _, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, context, 0, 0) }() // it waits
+	defer func() { _, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, context, 0, 0) }() // io_destroy waits for the writes
 	var list []*iocb
 	for i, w := range writes {
 		w.opcode, w.buffer, w.size = 1, new(byte('a'+i)), 1 // IOCB_CMD_PWRITE
@@ -201,7 +204,7 @@ func submit(t *testing.T, writes ...iocb) {
 	}
 }
 
-// A WRITE lacks the flags of pwritev2(2).
+// RWF_APPEND and RWF_NOAPPEND work, although a FUSE WRITE lacks the flags of pwritev2(2).
 func TestAppendsByFlag(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	p := pair{c.Mount(t), c.Mount(t)}
@@ -239,7 +242,8 @@ func TestAppendsByFlag(t *testing.T) {
 		submit(t, iocb{fd: uint32(f.Fd()), off: 2}, iocb{fd: uint32(f.Fd()), flags: unix.RWF_APPEND})
 		wantText(t, b, "baa3bbbb")
 	})
-	eachCall(t, p, "^write/io_uring/O_RDWR$", func(t *testing.T, r *calls.Row, a, b *calls.File) { // which /proc does not show
+	// The mount cannot see a write by io_uring in /proc.
+	eachCall(t, p, "^write/io_uring/O_RDWR$", func(t *testing.T, r *calls.Row, a, b *calls.File) {
 		fd, err := a.Fd()
 		must(t, err)
 		must(t, appendText(b.Path, "bbbb", os.O_APPEND))

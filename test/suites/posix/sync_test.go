@@ -9,7 +9,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// Each mount is killed when its call has returned, long before its background would commit anything.
+// An option such as fsync_on_close, or an fsync of the mount's root, makes files durable. Each mount is killed as soon
+// as its call has returned, long before write-back would commit anything.
 func TestSyncWithoutFsyncOfTheFile(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	names := []string{"fsync_on_close", "mfsfsyncbeforeclose", "mfsfsyncmintime=0.000001", "closed", "open", "mapped"}
@@ -17,13 +18,13 @@ func TestSyncWithoutFsyncOfTheFile(t *testing.T) {
 	for _, option := range append(names[:3:3], "") {
 		mounts = append(mounts, c.MountWith(t, rig.MountOptions{Options: option}))
 	}
-	for i, name := range names { // no mount must wait for a dead one
+	for i, name := range names { // a file each, so that no mount waits for a dead one
 		write(t, mounts[min(i, 3)].Dir+"/"+name, "")
 	}
 	openRaw := func(m *rig.Mount, name string, flags int) int {
 		fd, err := unix.Open(m.Dir+"/"+name, flags|unix.O_CLOEXEC, 0)
 		must(t, err)
-		t.Cleanup(func() { _ = unix.Close(fd) }) // its mount is gone
+		t.Cleanup(func() { _ = unix.Close(fd) }) // fails, since the mount is gone
 		return fd
 	}
 	m := mounts[3]
@@ -52,7 +53,7 @@ func TestSyncWithoutFsyncOfTheFile(t *testing.T) {
 	}
 }
 
-// A new name does not overtake what its program has stored into a mapping.
+// A rename or link does not take effect before the program's earlier stores into a mapping of the file.
 func TestNameFollowsMappedStores(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{Options: "dirsync"})

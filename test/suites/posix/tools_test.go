@@ -23,7 +23,7 @@ func target(t *testing.T, path string) *admin.Target {
 	return at
 }
 
-// goal is the only goal of what a path names.
+// goal returns the goal of the file or directory at path, as a tool gets it.
 func goal(t *testing.T, path string) string {
 	t.Helper()
 	r, err := target(t, path).GetGoal(t.Context(), false)
@@ -36,8 +36,7 @@ func goal(t *testing.T, path string) string {
 	return ""
 }
 
-// TestToolsOfAnyFile: a tool is answered for whatever has a name on the mount, also for what cannot be opened
-// or must not be.
+// TestToolsOfAnyFile: tools work on anything that has a name on the mount, also on what cannot or must not be opened.
 func TestToolsOfAnyFile(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	mnt := c.Mount(t)
@@ -56,7 +55,7 @@ func TestToolsOfAnyFile(t *testing.T) {
 		want(t, "goal of "+path, goal(t, path), g)
 	}
 
-	// The name may mean another file by the time that it is asked about.
+	// The name may refer to another file by the time of the tool's request.
 	at := target(t, fifo)
 	must(t, os.Remove(fifo))
 	must(t, unix.Mkfifo(fifo, 0o600))
@@ -73,7 +72,7 @@ func TestToolsOfAnyFile(t *testing.T) {
 	}
 }
 
-// TestToolsReadOnly: whoever may not write to a mount cannot change a goal through it.
+// TestToolsReadOnly: a goal cannot be changed through a read-only mount.
 func TestToolsReadOnly(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	ro, bound := c.MountWith(t, rig.MountOptions{Options: "ro"}).Dir, t.TempDir()

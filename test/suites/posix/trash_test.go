@@ -21,7 +21,7 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// TestTrash: what was removed is in .trash of every mount, and comes back.
+// TestTrash: removed files appear in .trash of every mount, and can be restored.
 func TestTrash(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 2, Trash: time.Hour})
 	a, b := c.Mount(t), c.Mount(t)
@@ -80,7 +80,7 @@ func trashOf(path string) string {
 	return filepath.Join(filepath.Dir(filepath.Dir(path)), ".trash", filepath.Base(filepath.Dir(path)), filepath.Base(path))
 }
 
-// growTree makes a tree with everything that a restored one must have again.
+// growTree makes a tree with every property that a restore must bring back.
 func growTree(t testing.TB, top string, files int) {
 	t.Helper()
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -112,13 +112,13 @@ func growTree(t testing.TB, top string, files int) {
 			}
 		}
 	}
-	for i, dir := range dirs { // what was made in them has changed their times
+	for i, dir := range dirs { // creating their entries has changed the directories' times
 		at := time.Unix(int64(1e9+i), 123)
 		must(t, os.Chtimes(dir, at, at))
 	}
 }
 
-// survey describes a tree with all that is to come back.
+// survey describes a tree by all properties that a restore must bring back.
 func survey(t testing.TB, top string) string {
 	t.Helper()
 	var b strings.Builder
@@ -197,7 +197,7 @@ func testTrashUnwritten(t *testing.T, p pair) {
 	}
 }
 
-// testTrashOpen: a file that is open when it goes has no links, can be written, and the trash has all of it.
+// testTrashOpen: a file that is removed while open has no links, can still be written, and is complete in the trash.
 func testTrashOpen(t *testing.T, p pair) {
 	a, b := p.at("f")
 	write(t, a, "old ")
@@ -239,7 +239,8 @@ func testTrashFrozen(t *testing.T, p pair) {
 		reader := open(t, f, os.O_RDONLY)
 		wantErrno(t, "fchmod", reader.Chmod(0o777), unix.EROFS)
 		wantErrno(t, "write beside a reader", os.WriteFile(f, nil, 0o644), unix.EROFS)
-		if err := os.Link(f, a); !errors.Is(err, unix.EXDEV) && !errors.Is(err, unix.ENOENT) { // no links while a has it open
+		// While mount a has the file open, it has no links, which gives ENOENT.
+		if err := os.Link(f, a); !errors.Is(err, unix.EXDEV) && !errors.Is(err, unix.ENOENT) {
 			t.Errorf("link: %v", err)
 		}
 		must(t, reader.Close())
@@ -251,7 +252,7 @@ func testTrashFrozen(t *testing.T, p pair) {
 	exists(t, trashOf(a), false)
 }
 
-// testTrashVersions: the last one that was removed has the name.
+// testTrashVersions: of several removed files with one name, the last one has that name in the trash.
 func testTrashVersions(t *testing.T, p pair) {
 	a, b := p.at("f.txt")
 	for _, text := range []string{"1", "2", "3"} {
@@ -264,8 +265,8 @@ func testTrashVersions(t *testing.T, p pair) {
 	want(t, "versions", len(list), 2)
 }
 
-// testTrashJournal: a process commits as SQLite does, and removes the directory in the same moment. That comes back
-// without the journal, which would roll the commit back.
+// testTrashJournal: a process commits as SQLite does, and removes the directory in the same moment. The directory is
+// restored without the journal, which would roll the commit back.
 func testTrashJournal(t *testing.T, p pair) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -288,7 +289,8 @@ func testTrashJournal(t *testing.T, p pair) {
 	wantText(t, filepath.Join(trashOf(a), "db-journal"), "before")
 }
 
-// testTrashLink: a removed name of a living file shows what that had then, or an error; never what was written later.
+// testTrashLink: a removed hard link of a file that still exists shows the contents at its removal, or an error; never
+// later writes.
 func testTrashLink(t *testing.T, p pair) {
 	file, _ := p.at("file")
 	write(t, file, "old")
@@ -315,7 +317,7 @@ func testTrashLink(t *testing.T, p pair) {
 	wantText(t, a, "new")
 }
 
-// testTrashLarge: no mount sees a directory while it is being filled.
+// testTrashLarge: no mount sees a directory while a restore is still filling it.
 func testTrashLarge(t *testing.T, p pair) {
 	const files = 3000
 	a, b := p.at("d")

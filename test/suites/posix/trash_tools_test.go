@@ -74,7 +74,7 @@ func TestTrashTools(t *testing.T) {
 	work(t, to.TrashRestore, wire.TrashWorkArgs{Into: true, Inos: []uint64{list(wire.TrashListArgs{Name: "0.c"})[0].Ino}}, "")
 	wantText(t, filepath.Join(mnt, "else", "0.c"), "text")
 
-	must(t, os.RemoveAll(dir)) // what is in it now is in the trash with it, the rest was there before
+	must(t, os.RemoveAll(dir)) // its present files join the earlier ones in the trash
 	must(t, os.Mkdir(dir, 0o755))
 	root, err := admin.OpenPath(ctx, mnt)
 	must(t, err)
@@ -112,7 +112,7 @@ func TestQuestionThroughReadOnlyBindMount(t *testing.T) {
 	wantNames(t, filepath.Join(mnt, ".trash"))
 }
 
-// work restores or purges and wants this error of one thing, or none.
+// work runs a restore or purge, and checks that the error text of its items is problem, or empty for none.
 func work(t *testing.T, do func(context.Context, wire.TrashWorkArgs, func(*wire.TrashWorkReply)) error, args wire.TrashWorkArgs, problem string) {
 	t.Helper()
 	got := ""

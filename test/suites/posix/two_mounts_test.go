@@ -103,8 +103,8 @@ func TestTwoMounts(t *testing.T) {
 	}
 }
 
-// finishes makes a test whose mounts wait for each other fail by itself: its threads then sleep and never wake, while
-// each answer of a mount wakes one. Where latency is enforced, so does a test that only takes long.
+// finishes runs do, and panics if the mounts deadlock. It detects that by the process's wakeups: each answer of a mount
+// wakes a thread. Where latency is enforced, it also panics if do merely takes long.
 func finishes(t *testing.T, do func()) {
 	const period, idle = 100 * time.Second, 500 // the runtime alone wakes fewer threads in that time
 	wakeups := func() int64 {
@@ -141,7 +141,7 @@ func exists(t *testing.T, path string, should bool) {
 func testNamesAppear(t *testing.T, p pair) {
 	for i := range 100 {
 		a, b := p.at(fmt.Sprint("name", i))
-		exists(t, b, false) // this may be cached
+		exists(t, b, false) // the mount may cache that the name is missing
 		switch i % 4 {
 		case 0:
 			write(t, a, "x")
@@ -156,8 +156,8 @@ func testNamesAppear(t *testing.T, p pair) {
 	}
 }
 
-// The same in directories that were listed or made a moment ago, of which a
-// mount knows all names and so also which there are not.
+// Changes of names are seen at once also in a directory that was just listed or made, where a mount has cached all
+// names and so also knows which are missing.
 func testNamesInListed(t *testing.T, p pair) {
 	for i := range 30 {
 		a, b := p.at(fmt.Sprint("dir", i))
@@ -211,7 +211,7 @@ func testNamesMove(t *testing.T, p pair) {
 		exists(t, bx, false)
 		wantText(t, by, text)
 	}
-	// A directory moves with all below it, an exchange turns two names around.
+	// A directory moves with all below it, and an exchange swaps two names.
 	must(t, os.MkdirAll(filepath.Join(p.a, "d/e"), 0o755))
 	write(t, filepath.Join(p.a, "d/e/f"), "deep")
 	wantText(t, filepath.Join(p.b, "d/e/f"), "deep")
@@ -304,7 +304,7 @@ func testBytesWhileOpen(t *testing.T, p pair) {
 	}
 }
 
-// Both overwrite the same bytes in turn.
+// Two mounts overwrite the same bytes in turn.
 func testPingPong(t *testing.T, p pair) {
 	a, b := p.at("file")
 	fa := open(t, a, os.O_RDWR|os.O_CREATE)
@@ -365,7 +365,7 @@ func testUnlinkedElsewhere(t *testing.T, p pair) {
 	must(t, unix.Fstat(int(fb.Fd()), &st))
 	want(t, "links", st.Nlink, 0)
 
-	// The same when another file takes its place.
+	// An open file also stays readable when another file is renamed over it.
 	write(t, a, "one")
 	fb = open(t, b, os.O_RDONLY)
 	write(t, a+".new", "two")
@@ -420,8 +420,8 @@ func testPermissionsElsewhere(t *testing.T, p pair) {
 	}
 }
 
-// testAppenders: eight programs on two mounts append to one file; no line is
-// lost or torn, and every line is where its writer was told.
+// testAppenders: eight programs on two mounts append to one file; no line is lost or torn, and every line is at the
+// position that its writer saw.
 func testAppenders(t *testing.T, p pair) {
 	const writers = 8
 	const lines = 300
@@ -474,8 +474,8 @@ func testAppenders(t *testing.T, p pair) {
 	}
 }
 
-// testSameDirectory: both make, rename and remove names in one directory at the
-// same time. Their kernels' directory locks must not make them wait for each other.
+// testSameDirectory: both mounts make, rename and remove names in one directory at the same time. Their kernels'
+// directory locks must not make them wait for each other.
 func testSameDirectory(t *testing.T, p pair) {
 	rounds := seeds.Count(30, 150)
 	var all sync.WaitGroup
@@ -505,7 +505,7 @@ func testSameDirectory(t *testing.T, p pair) {
 	want(t, "entries left", len(entries), 0)
 }
 
-// makeMoveRemove makes name in dir, and looks at every step from other.
+// makeMoveRemove creates, renames and removes name in dir, and checks each step through the mount other.
 func makeMoveRemove(dir, other, name string) error {
 	path, there := filepath.Join(dir, name), filepath.Join(other, name)
 	for _, free := range []string{there, there + "-moved"} {
@@ -534,9 +534,8 @@ func makeMoveRemove(dir, other, name string) error {
 	return nil
 }
 
-// testSamePages: both write into the same pages through the page cache, each
-// its own bytes, and read the other's. A page that is locked for a write must
-// not make them wait for each other, and no stale page may hide a byte.
+// testSamePages: both mounts write into the same pages through the page cache, each its own bytes, and read the
+// other's. A page that is locked for a write must not make them wait for each other, and no stale page may hide a byte.
 func testSamePages(t *testing.T, p pair) {
 	const writers, slot = 8, 100
 	rounds := seeds.Count(20, 100)
@@ -592,8 +591,8 @@ func testSamePages(t *testing.T, p pair) {
 	}
 }
 
-// testCreateRace: of many O_EXCL creates of one name one wins; without O_EXCL
-// all get the same file, and nobody one that he may not open.
+// testCreateRace: of many O_EXCL creates of one name one wins; without O_EXCL all get the same file, and no user gets a
+// file without the permission to open it.
 func testCreateRace(t *testing.T, p pair) {
 	for i := range 50 {
 		a, b := p.at(fmt.Sprint("excl", i))
@@ -638,7 +637,7 @@ func testCreateRace(t *testing.T, p pair) {
 	}
 }
 
-// The other mount's mapping of a file follows.
+// A mapping on one mount shows the other mount's writes.
 func testMappedElsewhere(t *testing.T, p pair) {
 	a, b := p.at("file")
 	must(t, os.WriteFile(a, make([]byte, 8192), 0o644))
@@ -661,8 +660,8 @@ func testMappedElsewhere(t *testing.T, p pair) {
 	}
 }
 
-// What is written elsewhere is seen also behind pages that were changed through a mapping and
-// have still to be written, and these are written all the same.
+// A mount sees another mount's writes even while it has dirty mapped pages of the file, and it still writes those
+// pages.
 func testMappedAndChanged(t *testing.T, p pair) {
 	const page, most = 4096, 1000
 	a, b := p.at("file")

@@ -20,7 +20,8 @@ func TestNotBusyAfterClose(t *testing.T) {
 	p := pair{m, c.Mount(t)}
 	wantIdle := func(after string) {
 		t.Helper()
-		if err := unix.Unmount(m, unix.MNT_EXPIRE); !errors.Is(err, unix.EAGAIN) { // only marks it, until its next use
+		// MNT_EXPIRE only marks the mount, and its next use clears the mark.
+		if err := unix.Unmount(m, unix.MNT_EXPIRE); !errors.Is(err, unix.EAGAIN) {
 			t.Fatalf("after %s: %v", after, err)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// TestUnmountLeavesNoLeases: a file gets its first chunk with the answer to its creation, which may come when it has
-// been removed already.
+// TestUnmountLeavesNoLeases: the reply to a create has a lease on the first chunk, and may arrive after the file was
+// removed. No such lease may be left after the unmount.
 func TestUnmountLeavesNoLeases(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour})
 	m := c.MountWith(t, rig.MountOptions{})
@@ -32,7 +32,8 @@ func TestUnmountLeavesNoLeases(t *testing.T) {
 	wantNoWarnings(t, c)
 }
 
-// TestUnwrittenChunksAreNoWarning: a mount that is killed leaves the leases of its empty files.
+// TestUnwrittenChunksAreNoWarning: a killed mount leaves the chunk leases of its empty files, which must cause no
+// warning.
 func TestUnwrittenChunksAreNoWarning(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{})
@@ -46,7 +47,7 @@ func TestUnwrittenChunksAreNoWarning(t *testing.T) {
 	wantNoWarnings(t, c)
 }
 
-// wantNoWarnings looks at the logs of the first chunkserver and the first mount.
+// wantNoWarnings checks that the logs of the first chunkserver and the first mount have no warning.
 func wantNoWarnings(t *testing.T, c *rig.Cluster) {
 	t.Helper()
 	for _, name := range []string{"chunkd0.log", "mount0.log"} {

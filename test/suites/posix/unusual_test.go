@@ -101,7 +101,7 @@ func testSgidOfStrangers(t *testing.T, p pair) {
 	}
 }
 
-// What walks through a file skips its holes: asking for each of its chunks would take days.
+// Operations on a whole file skip its holes: for a sparse petabyte, asking for each chunk would take days.
 func testPetabyte(t *testing.T, p pair) {
 	const size, beyondOneLayout = 100 << 50, 1500 << 26
 	a, b := p.at("sparse")

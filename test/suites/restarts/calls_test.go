@@ -38,7 +38,7 @@ func write(f *os.File, text string) error {
 	return err
 }
 
-// waiting begins a system call, and returns when it sleeps.
+// waiting starts a system call in the background, and returns once the call blocks.
 func waiting(t *testing.T, call func() error) <-chan error {
 	t.Helper()
 	threads, result := make(chan int, 1), make(chan error, 1)
@@ -66,8 +66,8 @@ func dump(t *testing.T, m *rig.Mount) string {
 	return string(out)
 }
 
-// The kernel has an old size and a page, and asks for the size. The successor raises it, and must not harm the page. If
-// another mount has written meanwhile, it has to drop the page first.
+// A worker crashes while the kernel, which has an old size and a cached page, asks for the size. The next worker raises
+// the size, and must not harm the page. If another mount has written meanwhile, it has to drop the page first.
 func TestSizeAcrossCrash(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m, other := c.MountWith(t, rig.MountOptions{Program: program(t)}), c.Mount(t)
@@ -82,7 +82,7 @@ func TestSizeAcrossCrash(t *testing.T) {
 			_, err := here.Read(got[1:])
 			return err
 		})
-		must(t, err, write(there, meanwhile)) // when the lease of the stopped mount is over
+		must(t, err, write(there, meanwhile)) // returns when the stopped mount's session lease has expired
 		if must(t, m.Crash(), <-read); string(got) != "ab" {
 			t.Errorf("read %q", got)
 		}
@@ -115,7 +115,8 @@ func TestOpenDirectories(t *testing.T) {
 	}
 }
 
-// Pages of a mapping that the dead worker has taken are reported as lost. Those that the kernel still has are written.
+// After a worker's crash, the mapped pages that it had received are reported as lost. Those that the kernel still has
+// are written.
 func TestMappingsAcrossCrash(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{Program: program(t)})

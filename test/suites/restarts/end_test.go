@@ -27,19 +27,20 @@ func wantLoss(t *testing.T, m *rig.Mount, name string) {
 	}
 }
 
-// stored makes a file of three bytes, and zeroes them through a mapping.
+// stored creates a file of three bytes, and zeroes them through a mapping.
 func stored(t *testing.T, path string) *os.File {
 	f := open(t, path, os.O_CREATE|os.O_RDWR)
 	must(t, write(f, "old"), f.Sync())
 	mapped, err := unix.Mmap(int(f.Fd()), 0, 3, unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
 	t.Cleanup(func() { _ = unix.Munmap(mapped) })
-	_, err = io.ReadFull(open(t, "/dev/zero", os.O_RDONLY), mapped) // a fault outside of a system call can stop the runtime
+	// Store by a system call: a page fault outside of one can block the Go runtime.
+	_, err = io.ReadFull(open(t, "/dev/zero", os.O_RDONLY), mapped)
 	must(t, err)
 	return f
 }
 
-// The mount writes its mapped pages, and leaves alone what has taken its place.
+// On a signal after a lazy unmount, the mount writes its mapped pages, and leaves a new mount on its mount point alone.
 func TestSignalsAfterLazyUnmount(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{Program: program(t)})

@@ -16,7 +16,7 @@ import (
 )
 
 // While overlayfs copies extended attributes up, an open(2) asks for the attributes of a file whose lock it holds. A
-// successor, which does not know what the kernel has, must not wait for that lock.
+// new worker, which does not know what the kernel has, must not wait for that lock.
 func TestReloadDuringCopyUp(t *testing.T) {
 	source := rig.Start(t, rig.Options{Servers: 1})
 	file := open(t, source.Mount(t)+"/file", os.O_CREATE|os.O_WRONLY)
@@ -24,7 +24,8 @@ func TestReloadDuringCopyUp(t *testing.T) {
 	must(t, err)
 	const acl = "\x02\x00\x00\x00" + "\x01\x00\x06\x00\xff\xff\xff\xff" + "\x02\x00\x06\x00\x01\x00\x00\x00" +
 		"\x04\x00\x04\x00\xff\xff\xff\xff" + "\x10\x00\x06\x00\xff\xff\xff\xff" + "\x20\x00\x04\x00\xff\xff\xff\xff"
-	must(t, unix.Fsetxattr(int(file.Fd()), "system.posix_acl_access", []byte(acl), 0)) // its copy changes the mode
+	// Copying this ACL up changes the file's mode.
+	must(t, unix.Fsetxattr(int(file.Fd()), "system.posix_acl_access", []byte(acl), 0))
 	must(t, unix.Fsetxattr(int(file.Fd()), "user.a", []byte("b"), 0))
 	must(t, file.Sync())
 	must(t, file.Close())
@@ -72,8 +73,8 @@ func TestReloadDuringCopyUp(t *testing.T) {
 	}
 }
 
-// Overlayfs acts with the rights of its mounter, also for a root without capabilities. A successor must not take that
-// for an outdated mode.
+// Overlayfs acts with the rights of its mounter, also for a root without Linux capabilities. A new worker must not
+// mistake such an access for one that an outdated mode has allowed.
 func TestOverlayAfterReload(t *testing.T) {
 	m := rig.Start(t, rig.Options{Servers: 1}).MountWith(t, rig.MountOptions{Program: program(t)})
 	cmd := exec.Command("unshare", "-m", "sh", "-ec", `

@@ -56,7 +56,8 @@ func TestRollback(t *testing.T) {
 	}
 }
 
-// No worker dies so soon that the parent would give up by itself.
+// The mount ends when a call has waited through ten crashes, even if they come too slowly for the parent to give up on
+// that account.
 func TestSlowCrashes(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
@@ -91,9 +92,11 @@ func TestFailingWorkers(t *testing.T) {
 	}
 	err := os.Rename(key, key+".away")
 	refused("cluster.key")
-	err = errors.Join(err, m.Crash(), m.AwaitLog("took over"), os.Rename(key+".away", key)) // a crash needs no file
+	// After a crash, the next worker needs no key file.
+	err = errors.Join(err, m.Crash(), m.AwaitLog("took over"), os.Rename(key+".away", key))
 	worker = onlyWorker(t, m)
-	if p, w := oomScore(m.Pid()), oomScore(worker); p != oomScore(os.Getpid()) && p >= w { // else it may not lower it
+	// The parent may lack the right to lower its OOM score. Then it has the test's.
+	if p, w := oomScore(m.Pid()), oomScore(worker); p != oomScore(os.Getpid()) && p >= w {
 		t.Errorf("the OOM score of the parent is %d, and of its worker %d", p, w)
 	}
 	c.StopMaster()

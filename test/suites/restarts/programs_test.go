@@ -18,7 +18,7 @@ import (
 	"github.com/varvefs/varve/test/rig/process"
 )
 
-// appends has both mounts append to one file. Each fsync stands for several writes.
+// appends has both mounts append to one file, with an fsync after every three writes. check verifies the synced lines.
 func (b *bed) appends() (check func()) {
 	var synced [2][]string
 	for on := range b.mounts {
@@ -57,7 +57,7 @@ func (b *bed) appends() (check func()) {
 	}
 }
 
-// cachedAppends are cut in two by the kernel. The other mount's must not come between the halves.
+// cachedAppends makes appends that the kernel cuts in two. The other mount's appends must not come between the halves.
 func (b *bed) cachedAppends() {
 	const size, records = 3001, 4
 	b.repeat([]string{b.path(0, "halves"), b.path(1, "halves")}, os.O_WRONLY, func(_ int, files []*os.File) error {
@@ -121,7 +121,7 @@ func (b *bed) pages(on int) {
 	})
 }
 
-// names looks for what the other mount makes, changes and removes.
+// names checks that a mount sees the names that the other mount creates, changes and removes.
 func (b *bed) names(on int) {
 	b.check(os.Mkdir(b.path(on, "names", on), 0o755))
 	b.repeat(nil, 0, func(n int, _ []*os.File) error {
@@ -148,7 +148,7 @@ func (b *bed) names(on int) {
 	})
 }
 
-// unnamed reads a synced file that only its descriptor keeps.
+// unnamed reads a synced file that is unlinked but still open.
 func (b *bed) unnamed(on int) {
 	f, err1 := os.OpenFile(b.path(on, "unnamed", on), os.O_RDWR|os.O_CREATE|syscall.O_DIRECT, 0o600)
 	want := bytes.Repeat([]byte("kept"), 1024)
@@ -183,7 +183,7 @@ func (b *bed) database() (check func()) {
 	for on := range b.mounts {
 		b.repeat(nil, 0, func(n int, _ []*os.File) error {
 			name := fmt.Sprint(on, ".", n)
-			time.Sleep(200 * time.Millisecond) // its locks are not fair
+			time.Sleep(200 * time.Millisecond) // SQLite's locks are not fair
 			_, err := sql(on, "insert into t values ('"+name+"', randomblob(3000))")
 			if err == nil {
 				committed[on] = append(committed[on], name)

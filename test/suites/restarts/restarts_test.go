@@ -20,14 +20,14 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m) }
 
-// bed is two mounts with programs on them.
+// bed is a test's two mounts, with the programs that run on them.
 type bed struct {
 	t       *testing.T
 	ctx     context.Context
 	mounts  [2]*rig.Mount
 	crashes bool
 	running sync.WaitGroup
-	rounds  []*atomic.Int64 // that each program has made without an error
+	rounds  []*atomic.Int64 // for each program, its rounds without an error
 	eio     atomic.Int64
 }
 
@@ -61,7 +61,7 @@ func run(t *testing.T, crashes bool, disturb func(*rig.Mount) error) {
 	length, _ := time.ParseDuration(os.Getenv("VARVE_RESTARTS"))
 	var pauses []time.Duration
 	for begin := time.Now(); !t.Failed() && (len(pauses) < 4 || time.Since(begin) < length); {
-		time.Sleep(2 * time.Second) // a mount that crashes much more often is ended
+		time.Sleep(2 * time.Second) // the parent gives up if its worker crashes much more often
 		m := b.mounts[len(pauses)%2]
 		pauses = append(pauses, b.pause(m, func() {
 			b.check(disturb(m))
@@ -70,7 +70,7 @@ func run(t *testing.T, crashes bool, disturb func(*rig.Mount) error) {
 	}
 	if stop(); t.Failed() {
 		for _, m := range b.mounts {
-			_ = syscall.Unmount(m.Dir, syscall.MNT_FORCE) // frees the programs
+			_ = syscall.Unmount(m.Dir, syscall.MNT_FORCE) // unblocks the programs
 		}
 		checks = nil
 	}
@@ -89,7 +89,8 @@ func (b *bed) check(err error) {
 	}
 }
 
-// pause returns the longest time that a mount has taken for a request which it refuses by itself.
+// pause runs during, and returns the mount's longest response time meanwhile. It probes with a name that is too long,
+// which the mount refuses without the master.
 func (b *bed) pause(m *rig.Mount, during func()) time.Duration {
 	var longest atomic.Int64
 	ctx, stop := context.WithCancel(b.ctx)
@@ -118,7 +119,8 @@ func (b *bed) awaitRounds() {
 	}
 }
 
-// repeat runs a program. After a crash it may get EIO, and then opens its files again.
+// repeat calls round again and again in the background, with the files open. After a crash round may get EIO, and then
+// the files are opened again.
 func (b *bed) repeat(paths []string, flags int, round func(n int, files []*os.File) error) {
 	rounds := new(atomic.Int64)
 	b.rounds = append(b.rounds, rounds)

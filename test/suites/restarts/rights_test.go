@@ -13,7 +13,8 @@ import (
 	"github.com/varvefs/varve/test/stress/calls"
 )
 
-// A successor does not know which mode the kernel has, and the revocations of a busy file overtake its answers.
+// Permissions stay current across reloads, although a new worker does not know which mode the kernel has cached, and
+// the revocations of a busy file overtake its answers.
 func TestRightsAcrossReloads(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user")

@@ -11,7 +11,8 @@ import (
 	"github.com/varvefs/varve/test/rig/process"
 )
 
-// A successor that cannot see the caller's system call tells a truncation from a rollback by the kernel's size.
+// A new worker that cannot see the caller's system call uses the kernel's size to distinguish a truncation from the
+// rollback of a failed write.
 func TestTruncationAfterReload(t *testing.T) {
 	process.Need(t, "setpriv")
 	c, blind := rig.Start(t, rig.Options{Servers: 1}), t.TempDir()+"/varve"

@@ -27,24 +27,24 @@ var lives = []struct {
 	{"images", func() life { return new(images) }},
 }
 
-// cost is what some writing has cost.
+// cost is the disk work that a phase of writing has caused.
 type cost struct {
-	seconds       float64 // of disk time for a GB
-	seeks         float64 // for a GB
+	seconds       float64 // of disk time per GB written
+	seeks         float64 // per GB written
 	amplification float64 // bytes written to the disk for each byte of the user
-	moved         float64 // bytes that the cleaner has moved for each
+	moved         float64 // bytes that the cleaner has moved for each byte of the user
 	longest       time.Duration
 }
 
-// aged is the figures of a store that has been written over at some fill.
+// aged has the figures of a store that has been overwritten at a constant fill level.
 type aged struct {
 	cost
 	rest     float64 // seconds for which the disk has worked when it was left alone
-	burst    cost    // of a twentieth of the disk after that
+	burst    cost    // of writing a twentieth of the disk after the rest
 	readBack float64 // MB/s after the rest
 }
 
-// ageing is a store in one life.
+// ageing is a store under one pattern of use, with its simulated disk.
 type ageing struct {
 	*user
 	life  life
@@ -52,7 +52,8 @@ type ageing struct {
 	moved *metrics.Counter
 }
 
-// age runs a life on a new store. A segment size of 0 is the default.
+// age opens a new store on a simulated disk, and calls run with it and the pattern of use l. A segment size of 0
+// selects the default.
 func age(t *testing.T, l life, medium engine.Medium, size int64, segmentSize uint32, run func(*ageing)) {
 	collect() // pools must not carry channels from one simulation into the next
 	defer collect()
@@ -82,7 +83,7 @@ func (a *ageing) fill(percent int) cost {
 	return a.cost(func() { a.life.fill(a.user, a.level(percent)) })
 }
 
-// readBack is MB for a second of disk time.
+// readBack measures the speed of reading, in MB per second of disk time.
 func (a *ageing) readBack() float64 {
 	before := a.disk.work()
 	n := a.read(a.disk.size / 32)
@@ -110,7 +111,7 @@ func (a *ageing) at(percent int) (f aged) {
 	return f
 }
 
-// TestLives prints what the lives cost; "make aged" runs it.
+// TestLives prints the cost of each pattern of use in lives; "make aged" runs it.
 func TestLives(t *testing.T) {
 	if os.Getenv("VARVE_AGED_SIZE") == "" {
 		t.Skip("it is a benchmark: make aged")
@@ -144,7 +145,7 @@ func TestLives(t *testing.T) {
 	}
 }
 
-// TestAgedStore holds a small disk to figures that leave room for chance.
+// TestAgedStore checks the cost of writing to a small aged disk, against limits with a margin for chance.
 func TestAgedStore(t *testing.T) {
 	age(t, lives[0].begin(), engine.HDD, 4<<30, 0, func(a *ageing) {
 		fresh, old := a.fill(65), a.at(65)

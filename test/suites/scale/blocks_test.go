@@ -40,7 +40,7 @@ func release(b []byte) {
 // blockRef is the place of a block in the arena, in units; 0 is a block of zeros.
 type blockRef uint32
 
-// refsIn views memory as a table of references.
+// refsIn reinterprets b as a slice of blockRef.
 func refsIn(b []byte) []blockRef { return unsafe.Slice((*blockRef)(unsafe.Pointer(&b[0])), len(b)/4) }
 
 // arena stores blocks with run-length encoding of their 32-bit words: the checksums of zeros are all the same.

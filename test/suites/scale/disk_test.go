@@ -19,7 +19,7 @@ const (
 	keptContainers = 8
 )
 
-// medium is what outlives a process. A write is on it as soon as it is submitted.
+// medium is the simulated disk's contents, which outlive a process. A write is durable as soon as it is submitted.
 type medium struct {
 	mu         sync.Mutex // guards the medium, its disks and their files
 	blocks     *arena
@@ -56,7 +56,7 @@ func newMedium(t testing.TB) *medium {
 	return m
 }
 
-// usage is what the medium has counted.
+// usage has the medium's counters of work.
 type usage struct {
 	hdd.Work
 	indexBytes int64
@@ -79,7 +79,7 @@ func (u usage) since(o usage) usage {
 type disk struct {
 	*medium
 	cached map[*inode]bool
-	gone   error // why nothing reaches the medium any more
+	gone   error // if set, the error of all further operations
 }
 
 func (m *medium) attach() *disk { return &disk{medium: m, cached: map[*inode]bool{}} }
@@ -233,7 +233,7 @@ func (m *medium) replace(old *blockRef, r blockRef) {
 	}
 }
 
-// besideContainers is the bytes of all other files.
+// besideContainers returns the total size of the files that are not containers.
 func (m *medium) besideContainers() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

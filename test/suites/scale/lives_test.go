@@ -13,7 +13,7 @@ import (
 	"github.com/varvefs/varve/segment"
 )
 
-// What a mount and a master do with a store, roughly.
+// These constants roughly imitate how a mount and a master use a store.
 const (
 	mountBuffer = 128 * mib              // bytes that are written and not yet durable
 	mountRun    = 32 * mib               // bytes of a chunk that are synced together
@@ -34,7 +34,7 @@ func clearedRoom() []byte {
 	return b
 }
 
-// user writes, removes and reads the files of a life.
+// user writes, removes and reads files in a store, as a life directs.
 type user struct {
 	t     testing.TB
 	store *segment.Store
@@ -64,7 +64,7 @@ func newUser(t testing.TB, s *segment.Store) *user {
 	return u
 }
 
-// timed calls the store. mu is held, and given up meanwhile.
+// timed runs a call of the store, and notes the longest duration. The caller holds mu, which is released meanwhile.
 func (u *user) timed(call func() error) {
 	u.mu.Unlock()
 	began := time.Now()
@@ -83,7 +83,7 @@ func (u *user) write(id chunk.ID, off, n int) {
 	u.written += int64(n)
 	room := spareRoom.Get().(*[segment.HeadRoom + mib]byte)
 	u.timed(func() error {
-		// Data equals what Room has, and stays in the processor's cache.
+		// Data has the same zeros as Room, but is one shared buffer, which stays in the processor's cache.
 		_, err := u.store.Write(segment.Write{Chunk: id, Version: 1, Create: true, Off: uint32(off),
 			Data: zeroRoom()[segment.HeadRoom:][:n], Sums: zeroSums()[:n/blockSize],
 			Room: room[:segment.HeadRoom+n], Done: func() { spareRoom.Put(room) }})
@@ -104,7 +104,7 @@ func (u *user) sync(after time.Duration, n int, ids ...chunk.ID) {
 	})
 }
 
-// writeFile writes a new file as one of so many writers. mu is held.
+// writeFile writes a new file, at its share of lineSpeed among the given number of writers. mu is held.
 func (u *user) writeFile(size, writers int) {
 	var file []piece
 	for ; size > 0; size -= chunk.Size {
@@ -140,7 +140,7 @@ func (u *user) remove(i int) {
 	u.files = slices.Delete(u.files, i, i+1)
 }
 
-// run calls work in so many goroutines, with mu held, until n more bytes are written and durable.
+// run calls work in one goroutine for each writer, with mu held, until n more bytes are written and durable.
 func (u *user) run(writers int, n int64, work func()) {
 	var wg sync.WaitGroup
 	until, done := u.written+n, make(chan struct{})
@@ -174,7 +174,7 @@ func (u *user) run(writers int, n int64, work func()) {
 	}
 }
 
-// read reads n bytes of chunks that are drawn at random, and returns how many it were.
+// read reads about n bytes from random chunks, and returns how many it has read.
 func (u *user) read(n int64) (done int64) {
 	buf, all := engine.Alloc(mib), slices.Concat(u.files...)
 	defer engine.Free(buf)
@@ -189,19 +189,19 @@ func (u *user) read(n int64) (done int64) {
 	return done
 }
 
-// life is a way to use a store.
+// life is a pattern of writes and removals with which a store is aged.
 type life interface {
-	// fill writes until the store holds so many bytes.
+	// fill writes until the store holds level bytes.
 	fill(u *user, level int64)
 	// churn writes n bytes, and removes as many.
 	churn(u *user, level, n int64)
 }
 
-// wholeFiles is a life of files that are written once.
+// wholeFiles is the pattern of use in which files are written once, and later removed.
 type wholeFiles struct {
 	writers int
 	size    func(*rand.Rand) int // bytes, a multiple of blockSize
-	inOrder bool                 // the oldest file is removed, else any
+	inOrder bool                 // remove the oldest file instead of a random one
 }
 
 func (l wholeFiles) fill(u *user, level int64) { l.churn(u, level, level-u.live) }
@@ -223,7 +223,7 @@ func (l wholeFiles) churn(u *user, level, n int64) {
 func mixedSize(r *rand.Rand) int { return int(math.Exp2(16+9*r.Float64())) &^ (blockSize - 1) }
 func largeSize(r *rand.Rand) int { return (64 + r.IntN(192)) * mib }
 
-// The life of disk images.
+// Parameters of the life images, which imitates disk images.
 const (
 	imageBlock    = 64 << 10
 	imageSync     = 64 // blocks that are synced together
@@ -231,22 +231,23 @@ const (
 	snapshotsKept = 4
 )
 
-// images is a life of chunks that are overwritten at random. As under a master, the first write after a snapshot goes
-// to a clone, and the snapshot keeps the old chunk.
+// images is the pattern of use in which chunks are overwritten at random. As under a master, the first write after a
+// snapshot goes to a clone, and the snapshot keeps the old chunk.
 type images struct {
 	snapshots [][]chunk.ID
 	frozen    chunk.ID // chunks up to this one belong to a snapshot
 	left      int64    // bytes until the next snapshot
 }
 
-// fill writes the number of images that comes nearest to the level with their snapshots, however the writers take turns.
+// fill writes as many images as come nearest to level, with their snapshots. The number does not depend on how the
+// writers are scheduled.
 func (l *images) fill(u *user, level int64) {
 	const writers = 4
 	level = level * 100 / (100 + hourlyPercent*snapshotsKept)
 	missing := (level - u.live + chunk.Size/2) / chunk.Size
 	u.run(writers, missing*chunk.Size, func() {
 		if missing == 0 {
-			u.changed.Wait() // for the others
+			u.changed.Wait() // for the other writers
 			return
 		}
 		missing--

@@ -27,10 +27,10 @@ const (
 	largeCache = 256 * mib // before a crash: checkpoints are rare then, and the tail of the log is long
 )
 
-// What a store may cost.
+// Upper limits on what a store may cost.
 const (
-	residentPerTiB   = 10 * mib // bytes, of large files
-	residentPerChunk = 100      // bytes, of a small one
+	residentPerTiB   = 10 * mib // bytes of memory per TiB of large files
+	residentPerChunk = 100      // bytes of memory per small chunk
 	residentFixed    = mib      // bytes, whatever the size: open segments, pages that are partly used
 
 	cleanStartSeeks = 500
@@ -48,7 +48,7 @@ type workload struct {
 	streams   int
 	writeSize int     // bytes
 	chunkSize int     // bytes
-	perSecond float64 // writes
+	perSecond float64 // writes per second
 }
 
 var (
@@ -87,7 +87,7 @@ type figures struct {
 	resident       int64 // bytes of heap beyond those of an empty store and the cache: after the fill or a start
 
 	fill, cleanStart, crashStart, stop, smallStop, coldRead usage
-	checkpoints                                             []usage // between the end of each and of the one before
+	checkpoints                                             []usage // since the previous one ended
 }
 
 func measure(t *testing.T, w workload, writes int) (f figures) {
@@ -117,7 +117,7 @@ func measure(t *testing.T, w workload, writes int) (f figures) {
 	return f
 }
 
-// check holds the figures to the limits.
+// check fails the test if a figure exceeds its limit.
 func (f figures) check(t *testing.T, resident, checkpoints int64) {
 	for _, c := range []struct {
 		what      string
@@ -152,10 +152,10 @@ type server struct {
 	store  *segment.Store
 	rooms  chan []byte // buffers to lend
 	sums   []uint32
-	cache  int64 // of the next start
+	cache  int64 // size of the index cache at the next start
 	writes int
 
-	taken       *metrics.Counter // of checkpoints
+	taken       *metrics.Counter // counts the checkpoints
 	seen        uint64
 	lastUsage   usage // at the last checkpoint
 	checkpoints []usage
@@ -165,7 +165,8 @@ func newServer(t *testing.T, w workload) *server {
 	const rooms = 256
 	s := &server{t: t, load: w, cache: smallCache, medium: newMedium(t), rooms: make(chan []byte, rooms)}
 	size := segment.HeadRoom + w.writeSize
-	memory := offHeap(rooms * size) // the payload is the kernel's one page of zeros, which stays in the processor's cache
+	// Untouched memory maps the kernel's one page of zeros, which stays in the processor's cache.
+	memory := offHeap(rooms * size)
 	t.Cleanup(func() {
 		if s.store != nil {
 			s.kill()
@@ -252,7 +253,7 @@ func (s *server) stop() usage {
 
 func (s *server) kill() {
 	s.disk.kill()
-	_ = s.store.Close() // it ends the goroutines, and fails to write
+	_ = s.store.Close() // only ends the goroutines: its writes fail
 	s.store = nil
 }
 

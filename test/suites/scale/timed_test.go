@@ -17,7 +17,7 @@ import (
 // The model of an SSD.
 const (
 	ssdBytesPerSecond = 1e9
-	ssdRequest        = 5 * time.Microsecond // of the device's time
+	ssdRequest        = 5 * time.Microsecond // device time that each request takes
 	ssdLatency        = 50 * time.Microsecond
 )
 
@@ -32,7 +32,7 @@ type timedDisk struct {
 	changed sync.Cond
 	files   map[string]*timedFile
 	used    int64
-	next    int64 // the place of the next file
+	next    int64 // disk offset of the next file
 	closed  bool
 
 	drive     hdd.Drive
@@ -54,7 +54,7 @@ func (d *timedDisk) spin() {
 	for !d.closed {
 		if d.drive.Idle() {
 			d.changed.Wait()
-			d.sleep(time.Microsecond) // what is submitted together arrives
+			d.sleep(time.Microsecond) // lets requests that are submitted together arrive
 			continue
 		}
 		d.sleep(time.Duration(d.drive.Start() * float64(time.Second)))
@@ -170,7 +170,7 @@ func (d *timedDisk) Close() error {
 	defer d.mu.Unlock()
 	d.closed = true
 	d.changed.Broadcast()
-	d.sleep(time.Second) // spin ends
+	d.sleep(time.Second) // lets the goroutine spin end
 	return nil
 }
 

@@ -18,7 +18,7 @@ func (m machine) smallServer(n int) {
 		"--host", fmt.Sprint("host", n))
 }
 
-// copiedBytes sums up what so many of those chunkservers have read from others.
+// copiedBytes returns the bytes that the first servers chunkservers from smallServer have copied from other servers.
 func (m machine) copiedBytes(servers int) (sum float64) {
 	for n := range servers {
 		var bytes float64
@@ -40,8 +40,8 @@ func usedSpread(s *wire.Status) float64 {
 	return slices.Max(uses) - slices.Min(uses)
 }
 
-// TestRebalancing: beside full chunkservers comes an empty one, and more is written. All files get their copies, use
-// ends within 5 %, and little more than the necessary is moved.
+// TestRebalancing adds an empty chunkserver to full ones, and writes more. All files get their replicas, the servers'
+// use ends up within 5 %, and little more data is moved than necessary.
 func TestRebalancing(t *testing.T) {
 	if os.Getenv("VARVE_BALANCE") == "" {
 		t.Skip("it takes a minute: make test-balance")
@@ -91,7 +91,7 @@ func rebalance(t *testing.T, full int, percent uint64) {
 	})
 
 	mean := float64(now.Space.Used) / float64(full+1)
-	necessary := float64(now.Space.Used) - float64(before.Space.Used) // by repair, onto the full chunkservers
+	necessary := float64(now.Space.Used) - float64(before.Space.Used) // what repair has added to the full chunkservers
 	necessary += mean - float64(slices.MinFunc(before.Servers, func(a, b wire.ServerStatus) int {
 		return cmp.Compare(a.Used, b.Used)
 	}).Used)

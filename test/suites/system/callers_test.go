@@ -46,7 +46,7 @@ func TestManyReaders(t *testing.T) {
 					return
 				}
 				defer in.Close()
-				_ = unix.Fadvise(int(in.Fd()), 0, 0, unix.FADV_RANDOM) // else there are few reads, of much
+				_ = unix.Fadvise(int(in.Fd()), 0, 0, unix.FADV_RANDOM) // otherwise read-ahead makes few, large reads
 				got := make([]byte, page)
 				for range 200 {
 					off := rng.IntN(size/page) * page

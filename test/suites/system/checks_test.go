@@ -12,7 +12,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// TestHealthChecks causes failures on three hosts. Each is a problem with its cause, a metric and an event, and ends.
+// TestHealthChecks causes failures on three hosts. Each must show as a problem with its cause, a metric and an event,
+// and must clear when the failure ends.
 func TestHealthChecks(t *testing.T) {
 	a, b, c := machines(t)
 	process.Need(t, "chattr")

@@ -18,7 +18,8 @@ func TestClassCommands(t *testing.T) {
 		}
 	}
 	path := mooseLinks(t) + ":" + os.Getenv("PATH")
-	for _, step := range [][]string{ // a command, and parts of its output; it succeeds unless one of them is [1]
+	// Each step is a command and parts of its output. The command must succeed unless one part is "[1]".
+	for _, step := range [][]string{
 		{"mkdir d && head -c 1M /dev/urandom >d/f && sync d/f && chown -R 1234 d && touch roots"},
 		{"varve class create three '3(ssd|hdd)' --archive 1 --archive-after 30d", "3ssd|hdd  yes", "30d after mtime"},
 		{"varve class create tapes 2tape --mode strict", "2tape mode=strict  NO", "class tapes cannot be met"},

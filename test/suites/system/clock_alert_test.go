@@ -11,7 +11,7 @@ import (
 	"github.com/varvefs/varve/master/state"
 )
 
-// A master starts on a state whose time is a year ahead.
+// A master that starts on metadata whose time is a year ahead raises an alert.
 func TestClockAlert(t *testing.T) {
 	needTool(t, "prometheus")
 	c := start(t, releasedArgs...)

@@ -18,7 +18,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// program is the varve with which clusters are started.
+// program is the path of the varve binary with which clusters are started.
 var program string
 
 // slow are the tests that take longest, mostly by waiting.
@@ -49,7 +49,7 @@ func needTool(t *testing.T, names ...string) {
 	process.Need(t, names...)
 }
 
-// pace is the pause between two steps of a background load. In a long run there is none.
+// pace sleeps between two steps of a background load. In a soak it does not sleep.
 func pace(d time.Duration) { time.Sleep(time.Duration(seeds.Count(int(d), 0))) }
 
 // cluster is a cluster of the testbed whose errors fail a test.
@@ -60,7 +60,7 @@ type cluster struct {
 	args []string // of 'varve up'
 }
 
-// newCluster makes a cluster of which nothing runs yet, and nothing after the test.
+// newCluster makes a cluster without starting it. Whatever runs in it is stopped when the test ends.
 func newCluster(t *testing.T, args ...string) *cluster {
 	t.Helper()
 	process.NeedFuse(t)
@@ -123,7 +123,8 @@ func (c *cluster) background(name string, command ...string) *process.Process {
 	return p
 }
 
-// kill sends SIGKILL to a daemon and returns when it is gone. One that was just killed has to be started again first.
+// kill sends SIGKILL to a daemon, and returns when it is gone. If the daemon is still down from an earlier kill, it
+// first waits for the restart.
 func (c *cluster) kill(role string) {
 	c.t.Helper()
 	c.until(time.Minute, "there is a process "+role+" to kill", func() bool { return len(c.Processes(role)) > 0 })
@@ -149,7 +150,7 @@ func (c *cluster) varve(args ...string) string {
 
 func (c *cluster) try(args ...string) (string, error) { return c.Tool(nil, args...) }
 
-// status asks the leader. On a loaded machine an election can come at any time.
+// status returns the leader's status. It retries, since on a loaded machine an election can come at any time.
 func (c *cluster) status() (st *wire.Status) {
 	c.t.Helper()
 	c.must(c.AwaitStatus(nil, 0, "a master leads", func(s *wire.Status) bool { st = s; return true }))
@@ -165,8 +166,8 @@ func (c *cluster) healed(patience time.Duration) {
 	})
 }
 
-// shellWords are for all scripts. A command behind a ! never ends the script; one behind fails does, if it succeeds. And grep reads to
-// the end: who writes to it would be killed by SIGPIPE.
+// shellWords begins every script. It defines "fails COMMAND", which ends the script if COMMAND succeeds; "! COMMAND"
+// never would. It also makes grep read all its input, so that SIGPIPE does not kill the writer.
 const shellWords = `trap 'echo "this failed: $BASH_COMMAND" >&2' ERR
 fails() { ! "$@"; }
 grep() { command grep "$@" && cat > /dev/null; }
@@ -187,7 +188,8 @@ func (c *cluster) sh(script string) string {
 	return string(out)
 }
 
-// stop has processes stand still, as if their hosts were gone. A signal takes a while to reach all threads.
+// stop sends SIGSTOP to the processes of a role, as if their hosts were gone. It waits until all their threads have
+// stopped.
 func (c *cluster) stop(role string) []int {
 	c.t.Helper()
 	pids := c.Processes(role)
@@ -201,7 +203,7 @@ func (c *cluster) stop(role string) []int {
 	return pids
 }
 
-// standsStill says whether all threads of a process are stopped.
+// standsStill reports whether all threads of a process are stopped.
 func standsStill(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 	for _, name := range threads {

@@ -45,7 +45,7 @@ func TestKilledContainer(t *testing.T) {
 			c.must(err)
 			lines.Scan()
 			c.must(cmd.Wait())
-			c.kill("master") // with the requests in its socket
+			c.kill("master") // the stopped master dies with the requests unread in its socket
 
 			c.must(c.Mount(nil, dir, "--state", state))
 			t.Cleanup(func() { c.must(c.Unmount(dir)) })

@@ -40,7 +40,7 @@ type worker struct {
 	next  int
 }
 
-// known is what must be true of a file.
+// known is what a worker knows of one file, and so what must hold after a crash.
 type known struct {
 	content string // name under which its blocks were made
 	blocks  int    // acknowledged size
@@ -137,8 +137,8 @@ func (w *worker) remove(name string) error {
 	return nil
 }
 
-// check compares the directory with what was acknowledged, then takes over
-// what it found so that the next round can go on.
+// check compares the directory with what was acknowledged, then adopts what it has found so that the next round can go
+// on.
 func (w *worker) check() error {
 	entries, err := os.ReadDir(w.dir)
 	if errors.Is(err, fs.ErrNotExist) && len(w.files) == 0 {
@@ -173,7 +173,7 @@ func (w *worker) check() error {
 	return nil
 }
 
-// settle finds the name that the file has now: "" when it may be gone and is.
+// settle returns the name that the file has now, or "" if its removal was in flight and has happened.
 func (k *known) settle(name string, there map[string]bool) (string, error) {
 	fate := k.fate
 	k.fate = ""
@@ -215,7 +215,7 @@ func (k *known) verify(path string) error {
 	return nil
 }
 
-// rounds is seeds.Count, unless VARVE_ROUNDS has a number.
+// rounds returns the number in VARVE_ROUNDS, or else seeds.Count(test, soak).
 func rounds(test, soak int) int {
 	if n, err := strconv.Atoi(os.Getenv("VARVE_ROUNDS")); err == nil {
 		return n
@@ -240,7 +240,7 @@ func testKillEverything(t *testing.T, seed uint64) {
 		for _, w := range workers {
 			wg.Go(func() { w.run() })
 		}
-		time.Sleep(time.Duration(200+rng.IntN(1500)) * time.Millisecond) // the moment of death is the point of the test
+		time.Sleep(time.Duration(200+rng.IntN(1500)) * time.Millisecond) // kill at a random moment
 		c.killAll()
 		wg.Wait()
 		c.up()

@@ -43,8 +43,8 @@ func TestHostWithOnlyACredential(t *testing.T) {
 		"grep '^render .* 10.77.2.1 *1 *is not for this address' /mnt/status")
 }
 
-// A mount with a credential comes to a new key, a new leader and a new rule. Revoked, it fails everything, also what
-// the kernel had cached.
+// A mount with a credential keeps working across a rotation of the credential's key, a new leader and a new rule. Once
+// the credential is revoked, every access fails, even to what the kernel had cached.
 func TestLifeOfACredential(t *testing.T) {
 	t.Setenv("VARVE_MASTER_SESSION_LEASE", "3m")
 	c := start(t, "--ha")
@@ -86,7 +86,7 @@ func TestLifeOfACredential(t *testing.T) {
 	c.says("mounts locked out: 1", "client", "revoke", "a")
 	revoked := time.Now()
 	for what, access := range accesses {
-		// The session's lease, after which the kernel would ask anyway, is longer.
+		// This limit is shorter than the session lease, after which the kernel would ask anyway.
 		c.until(4*time.Second, what+" is refused", func() bool { return errors.Is(access(), syscall.EACCES) })
 	}
 	t.Logf("locked out after %v", time.Since(revoked))
@@ -101,7 +101,7 @@ func TestLifeOfACredential(t *testing.T) {
 	c.says("a key that was replaced", "client", "list")
 }
 
-// An expiry shows days ahead, and a revocation can wait for what a mount has accepted.
+// A credential's expiry is announced days ahead, and revoking it can wait until its mounts have written their data.
 func TestEndOfACredential(t *testing.T) {
 	c := start(t)
 	dir := t.TempDir()

@@ -10,8 +10,8 @@ import (
 	"github.com/varvefs/varve/test/rig/process"
 )
 
-// daemonWords run daemons as nobody, with a network of their own and an empty /mnt. run ROLE DIR prints the daemon's
-// last words, or "is ready". fix runs the command with which they end.
+// daemonWords defines shell functions that run daemons as nobody, with their own network and an empty /mnt. "run ROLE
+// DIR" prints the daemon's final error, or "is ready". "fix" runs the command that this error suggests.
 const daemonWords = `
 mount -t tmpfs -o mode=755 none /mnt; ip link set lo up; cp "$V" /mnt/varve; cd /mnt
 ./varve init --key-file key > /dev/null; chmod 644 key; : > none.toml
@@ -27,7 +27,7 @@ run() {
 fix() { eval "$(sed 's/.*as root: //' said)"; }
 `
 
-// TestDirectoryRemedies starts each daemon on directories that it may not use, and does what it says.
+// TestDirectoryRemedies starts each daemon on directories that it may not use, and applies the remedy that it prints.
 func TestDirectoryRemedies(t *testing.T) {
 	process.NeedFuse(t)
 	needTool(t, "unshare", "setpriv", "ip", "setfacl")

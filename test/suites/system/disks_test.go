@@ -24,7 +24,7 @@ func (c *cluster) addChunkd(addr string, dirs ...string) (stop func()) {
 	return stop
 }
 
-// runChunkd is addChunkd with any arguments.
+// runChunkd is like addChunkd, but takes any arguments.
 func (c *cluster) runChunkd(args ...string) (p *process.Process, stop func()) {
 	c.t.Helper()
 	p = c.background("chunkd", append([]string{program, "chunkd", "--http", ports.Free(c.t)}, args...)...)
@@ -37,8 +37,8 @@ func (c *cluster) runChunkd(args ...string) (p *process.Process, stop func()) {
 	return p, stop
 }
 
-// TestDiskTakenOut: files on a disk that was taken out of chunkd.dirs are not repaired to zeros, and are whole when it is
-// back. They are repaired when the operator has forgotten the disk.
+// TestDiskTakenOut: files on a disk that was taken out of chunkd.dirs are not repaired to zeros, and are whole when it
+// is back. They are repaired when the operator has forgotten the disk.
 func TestDiskTakenOut(t *testing.T) {
 	c := start(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
 	addr, a, b := ports.Free(t), filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
@@ -89,7 +89,8 @@ func TestDiskTakenOut(t *testing.T) {
 	}
 }
 
-// TestDiskOfDeadServer: after SIGHUP a chunkserver serves the only copies, which a dead one had, and that can be forgotten.
+// TestDiskOfDeadServer: after SIGHUP a chunkserver serves a dead server's disk, which has the only replicas. The dead
+// server can then be forgotten.
 func TestDiskOfDeadServer(t *testing.T) {
 	c := start(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
 	addr, own, moved, config := ports.Free(t), t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "varve.toml")

@@ -31,8 +31,9 @@ const (
 	readForty  = "cd /mnt/varve; cksum f*"
 )
 
-// TestLossOfAnyHost: six chunkservers on three hosts, of which those beside the master come by a loopback address and
-// those of c have chunkd.host. The chunkservers of each host are killed in turn, and a new mount reads every file.
+// TestLossOfAnyHost: six chunkservers on three hosts, of which those on the master's host connect by a loopback address
+// and those on host c set chunkd.host. The chunkservers of each host are killed in turn, and a new mount reads every
+// file.
 func TestLossOfAnyHost(t *testing.T) {
 	a, b, c := machines(t)
 	a.daemon("master")

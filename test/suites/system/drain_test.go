@@ -48,7 +48,8 @@ func (s *ownChunkd) configure(dirs ...string) {
 	if err != nil {
 		s.c.t.Fatal(err)
 	}
-	s.c.sh(fmt.Sprintf(`{ cat %s/daemons.toml; echo 'dirs = %s'; } > %s`, s.c.Dir, list, s.config)) // chunkd comes last
+	// The line is appended to the section chunkd, which comes last.
+	s.c.sh(fmt.Sprintf(`{ cat %s/daemons.toml; echo 'dirs = %s'; } > %s`, s.c.Dir, list, s.config))
 	if s.process != nil {
 		_ = s.process.Signal(syscall.SIGHUP) // it may have been stopped
 	}
@@ -106,7 +107,8 @@ func TestDrain(t *testing.T) {
 	c.until(time.Minute, "the disk has a file", func() bool {
 		files++
 		c.sh(fmt.Sprintf(`seq 50000 > $M/$'f\xff'%d; sync $M/*`, files))
-		out, _ := c.try("disk", "list", "--files", "--only-copy", s.addr+a) // refused while it reports
+		// The command is refused while the chunkserver is still reporting its chunks.
+		out, _ := c.try("disk", "list", "--files", "--only-copy", s.addr+a)
 		return strings.Contains(out, "/f\xff")
 	})
 	s.configure(a, b, last)
@@ -147,7 +149,8 @@ func TestDrain(t *testing.T) {
 	s.awaitsDisk()
 }
 
-// awaitsDisk starts the chunkserver as its unit does, without a disk: it stays, and serves one when it gets it.
+// awaitsDisk starts the chunkserver without a disk, as its unit does. It must keep running, and serve a disk once it
+// gets one.
 func (s *ownChunkd) awaitsDisk() {
 	c := s.c
 	s.configure()
@@ -159,7 +162,7 @@ func (s *ownChunkd) awaitsDisk() {
 	c.must(s.process.Stop(syscall.SIGTERM))
 }
 
-// TestDrainsUnderTorment is 'make drains'.
+// TestDrainsUnderTorment drains disks and chunkservers while torment runs. 'make drains' runs it.
 func TestDrainsUnderTorment(t *testing.T) {
 	if os.Getenv("VARVE_DRAINS") == "" {
 		t.Skip("'make drains' runs it")
@@ -193,10 +196,11 @@ func TestDrainsUnderTorment(t *testing.T) {
 	}
 }
 
-// stillFiles is how many files lie still meanwhile, a chunk each.
+// stillFiles is the number of files, of one chunk each, that stay unchanged during the drains.
 const stillFiles = 200
 
-// drainAmidFaults drains a part of a chunkserver. While it still has copies, the leader and the chunkserver are killed.
+// drainAmidFaults drains a part of a chunkserver. While that still has replicas, the leader and the chunkserver are
+// killed.
 func (c *cluster) drainAmidFaults(s *ownChunkd, goal int, kind, name string) {
 	c.t.Helper()
 	lead, begun := c.awaitWhole(), time.Now()
@@ -228,8 +232,8 @@ func (c *cluster) drainAmidFaults(s *ownChunkd, goal int, kind, name string) {
 	c.t.Logf("%s%safter %v, with %d looks at all files", first, waiting.Log(), time.Since(begun).Round(time.Second), looks)
 }
 
-// checkStill fails if a file that lies still has fewer copies than its goal. It returns 0 if the master cannot tell, as
-// not all chunkservers have reported, and else 1.
+// checkStill fails if one of the unchanged files has fewer replicas than its goal. It returns 1 if it could check, and
+// 0 if not all chunkservers have reported to the master.
 func (c *cluster) checkStill(goal int) int {
 	c.t.Helper()
 	ctx := c.t.Context()
@@ -269,7 +273,7 @@ func (c *cluster) checkStill(goal int) int {
 	return 1
 }
 
-// unnoticed checks that nothing is missed of what was drained and is gone.
+// unnoticed checks that removing a drained disk or chunkserver causes no problem in the status, and costs no replica.
 func (c *cluster) unnoticed(goal int) {
 	c.t.Helper()
 	c.until(time.Minute, "the master knows that it is gone", func() bool {

@@ -12,8 +12,8 @@ import (
 	"github.com/varvefs/varve/test/rig/latency"
 )
 
-// TestExecWithOpenFiles: a program that begins another one closes its files on the way. The kernel waits
-// for each, and lets nobody read meanwhile where the program is.
+// TestExecWithOpenFiles: execve closes the caller's files on the mount, and must not hang. The kernel waits for each
+// close, and meanwhile blocks reads of that process's state in /proc.
 func TestExecWithOpenFiles(t *testing.T) {
 	c := start(t)
 	for i := range 200 {
@@ -23,7 +23,7 @@ func TestExecWithOpenFiles(t *testing.T) {
 		}
 		defer f.Close()
 	}
-	mounts := c.Processes("mount") // which could not be looked for later
+	mounts := c.Processes("mount") // now, since reading /proc could block later
 	done := make(chan error, 1)
 	go func() { done <- exec.Command("true").Run() }()
 	select {
@@ -33,7 +33,7 @@ func TestExecWithOpenFiles(t *testing.T) {
 		}
 	case <-time.After(latency.Bound(30 * time.Second)):
 		for _, pid := range mounts {
-			syscall.Kill(pid, syscall.SIGKILL) // else nothing of ours would end
+			syscall.Kill(pid, syscall.SIGKILL) // otherwise the test could not end
 		}
 		t.Fatal("it hangs")
 	}

@@ -21,9 +21,9 @@ const (
 		mkdir -p $d; chmod 777 $d; echo text >$d/all; echo text >$d/own; chmod 644 $d/all; chmod 600 $d/own; done`
 )
 
-// oracleProbe tries what exports allow and forbid, on names that begin with $n, and prints what has worked. Three
-// things differ, and are left out: here a mapped root makes no devices, under mapall only root sets access lists, and
-// O_TRUNC of an empty file is no truncation.
+// oracleProbe is a script that tries what exports allow and forbid, on names that begin with $n, and prints what has
+// worked. It leaves out three differences from MooseFS: in Varve a mapped root makes no devices, under mapall only root
+// sets ACLs, and O_TRUNC of an empty file is no truncation.
 const oracleProbe = `umask 002; try() { if (eval "$1") >/dev/null 2>&1; then echo "$1"; fi; }
 for what in 'ls' 'cat all' 'cat own' ': >>all' \
 	'touch $n.f $n.g $n.h $n.i $n.j' 'mkdir $n.d $n.e' 'echo text | dd of=$n.f conv=notrunc,fsync' \
@@ -43,7 +43,7 @@ type oracle struct {
 	server  machine
 	clients map[string]machine
 	master  *os.Process // of MooseFS
-	links   string      // directory in which the tools of MooseFS are Varve's
+	links   string      // directory of links that run Varve under the names of MooseFS's tools
 	loads   int
 }
 
@@ -124,7 +124,7 @@ func (o *oracle) start(role string) *os.Process {
 	return c.Process
 }
 
-// load gives both masters a file. Its first line shows when MooseFS has read it.
+// load gives both masters an exports file. Its first line shows when MooseFS has read it.
 func (o *oracle) load(text string) {
 	o.loads++
 	mark := fmt.Sprint("/mark", o.loads, "x")
@@ -150,7 +150,8 @@ func (o *oracle) onBoth(script string) (moose, varve string) {
 	return run(o.ways()[0]), run(o.ways()[1])
 }
 
-// compare mounts ADDRESS PATH [PASSWORD] of both, and returns the answer of MooseFS.
+// compare mounts both file systems with mount, which is ADDRESS PATH [PASSWORD], and checks that they allow the same.
+// It returns MooseFS's refusal, or the rights that it has granted.
 func (o *oracle) compare(file string, mount []string, number int) string {
 	args, probe := " -S "+mount[1], fmt.Sprintf(`(cd /mnt/x; n=r%d sh -c "$probe"
 		n=u%[1]d setpriv --reuid 5000 --regid 5000 --clear-groups sh -c "$probe" | sed 's/^/user: /')`, number)
@@ -186,7 +187,7 @@ func onlyIn(text, other string) (only string) {
 	return only
 }
 
-// refusalIn says why a mount of either kind was refused; "": it was not.
+// refusalIn extracts from the output of either mount command why it was refused, or "" if it was not.
 func refusalIn(said string) string {
 	for _, r := range [][2]string{
 		{"Password is needed|needs a password", "needs a password"}, {"Incorrect password|is wrong", "wrong password"},

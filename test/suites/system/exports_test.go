@@ -11,7 +11,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// A host that has no file at all mounts with the lines of MooseFS.
+// A host without a key or any configuration file mounts with the command lines of MooseFS.
 func TestHostWithNoKey(t *testing.T) {
 	a, b, _ := machines(t)
 	a.daemon("master")

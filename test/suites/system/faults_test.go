@@ -73,7 +73,7 @@ func TestFull(t *testing.T) {
 		t.Fatalf("remove on full disks: %v", err)
 	}
 	b = bytes.Repeat(b, mib*25/48) // three of them are more than the disks hold
-	// It is in the trash, like each of these: whoever needs the space gets it.
+	// Each removed file goes to the trash, which must give up its space to the next writer.
 	for i := range 3 {
 		after := filepath.Join(c.mnt, "after")
 		if err := errors.Join(os.WriteFile(after, b, 0o644), syncFile(after), os.Remove(after)); err != nil {
@@ -110,7 +110,8 @@ func TestDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.healed(30 * time.Second)
-	// A reader changes the replica with each MiB, or in a stream with each eighth: chunkd1 is asked for one of these.
+	// A reader switches replicas at each MiB, or when streaming at every eighth, so it reads one of these offsets from
+	// chunkd1.
 	for _, off := range []int{1 << 20, 8 << 20} {
 		if n := flip(t, filepath.Join(c.Dir, "chunkd1"), data[off:][:64]); n == 0 {
 			t.Fatal("the data was not found in chunkd1's containers")
@@ -128,8 +129,8 @@ func TestDamage(t *testing.T) {
 	c.healed(time.Minute)
 }
 
-// TestDamageOfAllCopies: bytes that no copy has any more are an error to whoever reads them,
-// through the page cache, around it and by -o debug, and never an end of the file.
+// TestDamageOfAllCopies: reading bytes that are damaged in all replicas gives an error, and never an end of file. That
+// holds with and without the page cache, and under -o debug.
 func TestDamageOfAllCopies(t *testing.T) {
 	c := start(t, "--servers", "2")
 	name := filepath.Join(c.mnt, "f")
@@ -214,7 +215,7 @@ func offsetOf(f *os.File, data []byte) (int64, error) {
 	}
 }
 
-// TestBadInput gives wrong options and files: a sentence and an exit code that is not 0.
+// TestBadInput passes wrong options and files. Each must give an error message and an exit code other than 0.
 func TestBadInput(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {

@@ -19,17 +19,18 @@ const (
 	immutableFlag = 0x10
 )
 
-// flagged is a directory in which calls are tried, with what was opened before any flag was set.
+// flagged is a directory in which calls are tried, with descriptors that were opened before any flag was set.
 type flagged struct {
 	dir       string
 	write     int    // file f, for reading and writing
-	add       int    // the same, with O_APPEND
+	add       int    // file f, with O_APPEND
 	other     int    // file g
 	f, g, d   string // in dir; d is a directory
 	x, sub, h string // a file and a directory in d; free names
 }
 
-// tried are the calls, each on files of its own: names with f are about a flag of the file f, those with d of the directory d.
+// tried lists the calls to try, each on files of its own. Those with f in their name test a flag of the file f, those
+// with d a flag of the directory d.
 var tried = []struct {
 	name string
 	call func(*flagged) error
@@ -229,8 +230,8 @@ func TestFlagsAsExt4(t *testing.T) {
 	}
 }
 
-// TestFlagsAndMappings: what is written through a mapping that was there before the file became immutable never
-// reaches it. A local file system ends the program with SIGBUS; here it hears of it from msync.
+// TestFlagsAndMappings: what is written through a mapping that was there before the file became immutable never reaches
+// it. A local file system ends the program with SIGBUS; on Varve msync reports the error.
 func TestFlagsAndMappings(t *testing.T) {
 	c := start(t, "--servers", "1", "--goal", "1")
 	second := c.second()
@@ -242,7 +243,7 @@ func TestFlagsAndMappings(t *testing.T) {
 	}
 	defer unix.Munmap(mem)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	mem[0] = 'H' // still counts
+	mem[0] = 'H' // before the flag is set, so this store is kept
 	chattr(t, e.f, immutableFlag)
 	mem[1] = 'E'
 	if err := unix.Msync(mem, unix.MS_SYNC); err == nil {

@@ -23,7 +23,7 @@ func (m machine) helpers(fstab ...string) {
 		for name in mount.varve mount.fuse.varve umount.fuse.varve; do ln -sf %s $sbin/$name; done`, program))
 }
 
-// fails runs a script that must fail, and gives what it says.
+// fails runs a script that must fail, and returns its output.
 func (m machine) fails(script string) string {
 	m.t.Helper()
 	out, err := m.try(script)
@@ -33,7 +33,8 @@ func (m machine) fails(script string) string {
 	return out
 }
 
-// TestFstab: a line of fstab is mounted once, made read-only and writable again, and unmounted, by mount(8) and umount(8).
+// TestFstab: a line of fstab is mounted once, made read-only and writable again, and unmounted, by mount(8) and
+// umount(8).
 func TestFstab(t *testing.T) {
 	a, b, _ := machines(t)
 	a.daemon("master")
@@ -64,7 +65,7 @@ func TestFstab(t *testing.T) {
 		}
 	}
 
-	// Mounted read-only at first: client and master must learn that it is no longer.
+	// After a remount from read-only to writable, both the mount and the master must allow writes.
 	b.sh("mount -r -t varve 10.77.2.1:/d /mnt/sub; findmnt -n -O ro /mnt/sub; mount -o remount,rw /mnt/sub; echo more >/mnt/sub/g; umount /mnt/sub")
 	b.sh("mount -t fuse.varve 10.77.2.1:/d /mnt/sub; grep more /mnt/sub/g")
 	if out := b.fails("mount -t varve 10.77.2.1:/ /mnt/sub"); !strings.Contains(out, "is mounted there") {
@@ -79,8 +80,8 @@ func TestFstab(t *testing.T) {
 	}
 }
 
-// TestMountBeforeMasters: with mfsdelayedinit a machine starts although no master is there. What uses the mount waits;
-// umount does not, and it does not either when the masters have gone away again.
+// TestMountBeforeMasters: with mfsdelayedinit a machine boots although no master is up. Calls on the mount wait. umount
+// does not wait, nor does it after the masters have gone down again.
 func TestMountBeforeMasters(t *testing.T) {
 	a, b, _ := machines(t)
 	b.helpers("10.77.2.1:/ /mnt/varve varve mfsdelayedinit,_netdev 0 0")
@@ -90,7 +91,7 @@ func TestMountBeforeMasters(t *testing.T) {
 		_, err := b.try("echo text >/mnt/varve/f")
 		wrote <- err
 	}()
-	b.sh("timeout 1 ls /mnt/varve && exit 1 || [ $? = 124 ]") // it can be killed
+	b.sh("timeout 1 ls /mnt/varve && exit 1 || [ $? = 124 ]") // the waiting call can be killed
 	select {
 	case err := <-wrote:
 		t.Fatalf("written without a master: %v", err)
@@ -107,7 +108,7 @@ func TestMountBeforeMasters(t *testing.T) {
 	b.c.must(err)
 }
 
-// TestMountGivesUp: a mount that may wait for a while only ends, and so does one that no master will have.
+// TestMountGivesUp: a mount ends when its retries are used up, and a background mount ends when the master refuses it.
 func TestMountGivesUp(t *testing.T) {
 	a, b, _ := machines(t)
 	b.sh("mkdir /mnt/varve")
@@ -120,7 +121,7 @@ func TestMountGivesUp(t *testing.T) {
 	b.sh("until ! findmnt /mnt/varve; do sleep 0.05; done")
 }
 
-// TestAutofs: an automounter mounts when somebody looks, and unmounts when nobody has for a while.
+// TestAutofs: an automounter mounts at the first access, and unmounts after a while without any.
 func TestAutofs(t *testing.T) {
 	if os.Getenv("VARVE_AUTOFS") == "" {
 		t.Skip("make test-autofs runs it")
@@ -140,7 +141,7 @@ func TestAutofs(t *testing.T) {
 		grep text /mnt/auto/all/f; kill $(cat /run/automount.pid)`)
 }
 
-// TestOrdinaryUser: who is not root mounts through fusermount3, which reads values in its own way.
+// TestOrdinaryUser: an unprivileged user mounts through fusermount3, which parses option values in its own way.
 func TestOrdinaryUser(t *testing.T) {
 	needTool(t, "fusermount3", "setpriv")
 	a, b, _ := machines(t)
@@ -163,8 +164,8 @@ func TestOrdinaryUser(t *testing.T) {
 	}
 }
 
-// TestLeavesLate: until it has mounted, the process is in the process group of who has started it: an automounter lets
-// only its own to the mount point. Then it leaves the group, and the directory.
+// TestLeavesLate: the mount's process stays in its caller's process group until it has mounted, since an automounter
+// lets only its own group reach the mount point. Then it leaves the group and the working directory.
 func TestLeavesLate(t *testing.T) {
 	a, b, _ := machines(t)
 	b.sh(`mkdir /mnt/varve

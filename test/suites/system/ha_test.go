@@ -44,7 +44,7 @@ func (c *cluster) awaitWhole() (lead wire.MasterStatus) {
 // prober changes the tree all the time and notes the longest pause.
 type prober struct {
 	dir   string
-	worst atomic.Int64 // ns, since it was last taken
+	worst atomic.Int64 // longest pause in ns, since it was last read
 	done  atomic.Int64 // operations
 }
 
@@ -125,7 +125,8 @@ func testFailover(t *testing.T, seed uint64) {
 		}
 		c.until(30*time.Second, "another master leads", func() bool {
 			now, _ := c.leading()
-			if what == "handover" && now.Pid == lead.Pid && now.Epoch > lead.Epoch+1 { // load has caused a further election
+			// A busy machine may have caused a further election.
+			if what == "handover" && now.Pid == lead.Pid && now.Epoch > lead.Epoch+1 {
 				lead = now
 				c.varve("master", "handover")
 			}

@@ -21,8 +21,8 @@ type machine struct {
 	t *testing.T
 }
 
-// machine adds a host to the network that begins with net. Its chunkservers have a limit, and find the master by a
-// name or an address. As on Debian, the host's own name is a loopback address there.
+// machine adds a host whose address begins with net. Its chunkservers use up to limit of space, and connect to master,
+// a name or an address. As on Debian, the host's own name resolves to a loopback address there.
 func (c *cluster) machine(name, net, master, limit string) machine {
 	c.t.Helper()
 	lan.Require(c.t)
@@ -69,13 +69,13 @@ func (m machine) sh(script string) string {
 	return out
 }
 
-// status asks for the cluster's status until it is as it should be.
+// status polls the cluster's status until ok accepts it.
 func (m machine) status(what string, ok func(*wire.Status) bool) {
 	m.t.Helper()
 	m.c.must(m.c.AwaitStatus(m.Host, time.Minute, "the status says "+what, ok))
 }
 
-// await waits until so many chunkservers are up.
+// await waits until the given number of chunkservers are up.
 func (m machine) await(up int) {
 	m.t.Helper()
 	m.status(fmt.Sprint(up, " chunkservers"), func(s *wire.Status) bool { return testbed.ServersUp(s) == up })
@@ -110,13 +110,12 @@ func TestClustersSideBySide(t *testing.T) {
 			t.Errorf("cluster %d has %q", i, got)
 		}
 		all[i].Close()
-		_ = syscall.Unmount(all[i].mnt, syscall.MNT_DETACH) // hosts have taken theirs along
+		_ = syscall.Unmount(all[i].mnt, syscall.MNT_DETACH) // the mounts on hosts have ended with their hosts
 	}
 }
 
-// TestChunkserverBesideMaster: a chunkserver that reaches the master of its own host by a
-// loopback address is found by the other hosts, where that address is their own: by one that has a
-// chunkserver, too, and by one that has none.
+// TestChunkserverBesideMaster: a chunkserver connects to the master on its own host by a loopback address. Other hosts,
+// with or without a chunkserver of their own, must still reach it.
 func TestChunkserverBesideMaster(t *testing.T) {
 	a, b, c := machines(t)
 	a.daemon("master")
@@ -155,8 +154,8 @@ func TestNeverReached(t *testing.T) {
 	b.sh("grep kept /mnt/varve/f")
 }
 
-// TestOnlyChunkserverBesideMaster: with no other chunkserver a mount has the address by which it
-// reaches the master's host, and one on that host reads the same.
+// TestOnlyChunkserverBesideMaster: if the only chunkserver is on the master's host, a mount reaches it by the address
+// that it uses for the master. A mount on that host reads the same data.
 func TestOnlyChunkserverBesideMaster(t *testing.T) {
 	a, _, c := machines(t)
 	a.daemon("master")
@@ -194,8 +193,8 @@ func TestCopiedMountState(t *testing.T) {
 	})
 }
 
-// TestOneSeed: with a chunkserver as the only seed the voters find each other, and all of them
-// are told when the leading master dies, so that nobody waits for its lease.
+// TestOneSeed: with a chunkserver as the only gossip seed the voters find each other. All are notified when the leader
+// dies, so that none waits for its lease to expire.
 func TestOneSeed(t *testing.T) {
 	a, b, c := machines(t)
 	for _, m := range []machine{a, b, c} {

@@ -22,8 +22,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// crossLoad writes through each of two mounts and verifies through the other, until the function is called that it
-// returns. One file of each stays open, so that its tokens grow old.
+// crossLoad writes through each of two mounts and verifies through the other, until stop is called. One file on each
+// mount stays open, so that its tokens grow old.
 func crossLoad(t *testing.T, dir string, mounts [2]string) (rounds *atomic.Int64, stop func()) {
 	var over atomic.Bool
 	var wg sync.WaitGroup
@@ -66,8 +66,8 @@ func (c *cluster) goesOn(rounds *atomic.Int64) {
 	c.until(time.Minute, "the programs go on", func() bool { return rounds.Load() >= enough || c.t.Failed() })
 }
 
-// The key of 'varve up' is changed by one command. Files that were open go on with new tokens, and a credential of
-// before still mounts.
+// The key of 'varve up' is changed by one command. Files that were open go on with new tokens, and a credential from
+// before the change still mounts.
 func TestKeyChange(t *testing.T) {
 	c := start(t, "--servers", "2")
 	dir := t.TempDir()
@@ -233,7 +233,7 @@ const (
 	moveKeys = "for h in %s; do mv $h/cluster.key{.new,}; done"
 )
 
-// TestKeyChangeOnManyHosts is 'make rekey'.
+// TestKeyChangeOnManyHosts changes the cluster key where each process has its own key files. 'make rekey' runs it.
 func TestKeyChangeOnManyHosts(t *testing.T) {
 	if os.Getenv("VARVE_REKEY") == "" {
 		t.Skip("takes minutes: make rekey")
@@ -270,7 +270,8 @@ func (h *keyHosts) abandoned(func()) {
 	await("the change was abandoned")
 }
 
-// planned begins with the files that were left of the abandoned change.
+// planned makes a regular key change, during failovers and with one chunkserver down. It begins with the key files left
+// by an abandoned change.
 func (h *keyHosts) planned(goesOn func()) {
 	h.end(syscall.SIGKILL, "c4")
 	await := h.change("")
@@ -298,7 +299,8 @@ func (h *keyHosts) planned(goesOn func()) {
 	await("The cluster key is")
 }
 
-// crashed ends at the last step, with some files replaced, one torn, and a master that has missed the change.
+// crashed kills a key change at its last step, with some key files replaced, one emptied, and a master that has missed
+// the change.
 func (h *keyHosts) crashed(goesOn func()) {
 	standby := "m1"
 	if h.awaitWhole().Name == standby {
@@ -314,7 +316,7 @@ func (h *keyHosts) crashed(goesOn func()) {
 	h.end(syscall.SIGKILL, "change")
 }
 
-// leaked first completes the change before it.
+// leaked completes the interrupted key change, and then makes one with --leaked.
 func (h *keyHosts) leaked(goesOn func()) {
 	await := h.change("")
 	h.do(fmt.Sprintf(moveKeys, "m1 m2 c2 c3 c4 key"))

@@ -24,13 +24,13 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// waiterEnv makes this test's program one that makes a single system call in a mount: "CALL DIR".
+// waiterEnv is the environment variable, "CALL DIR", that makes the test binary make a single system call on a mount.
 const waiterEnv = "VARVE_SYSTEM_WAITER"
 
-// much is more than a close leaves unsent. All waiters together stay below the bound at which a write waits for the line.
+// much is more bytes than a close leaves unsent. All waiters together stay below the amount at which a write blocks.
 const much = 512 << 10
 
-// waiterCalls are what a waiter does before the masters are stopped, and then.
+// waiterCalls has, for each kind of waiter, its preparation before the masters are stopped, and its call afterwards.
 var waiterCalls = map[string]struct{ before, call func(w *waiter) error }{
 	"stat":   {nil, func(w *waiter) error { var st unix.Stat_t; return unix.Stat(w.name("old/stat"), &st) }},
 	"open":   {nil, func(w *waiter) error { return w.open("old/open", unix.O_RDONLY) }},
@@ -50,8 +50,8 @@ var waiterCalls = map[string]struct{ before, call func(w *waiter) error }{
 	"lock": {func(w *waiter) error { return w.open("old/lock", unix.O_WRONLY) },
 		func(w *waiter) error { return unix.Flock(w.fd, unix.LOCK_EX) }},
 
-	// These ask a master that is still connected: what becomes of them is open. Each has its own directory, which the
-	// kernel locks.
+	// These calls go to a stopped master that is still connected, so they may or may not take effect. Each has its own
+	// directory, since the kernel locks that.
 	"sent-create": {nil, func(w *waiter) error { return w.open("shared/1/created", unix.O_WRONLY|unix.O_CREAT) }},
 	"sent-mkdir":  {nil, func(w *waiter) error { return unix.Mkdir(w.name("shared/2/made"), 0o755) }},
 	"sent-rename": {nil, func(w *waiter) error { return unix.Rename(w.name("shared/3/rename"), w.name("shared/3/renamed")) }},
@@ -59,7 +59,7 @@ var waiterCalls = map[string]struct{ before, call func(w *waiter) error }{
 	"sent-link":   {nil, func(w *waiter) error { return unix.Link(w.name("shared/5/link"), w.name("shared/5/linked")) }},
 	"sent-cut":    {nil, func(w *waiter) error { return w.open("shared/6/cut", unix.O_WRONLY|unix.O_TRUNC) }},
 
-	// These find rights that last for a moment yet.
+	// These calls run under capabilities that have not expired yet.
 	"fsync": {func(w *waiter) error { return w.openAlone("old/fsync") },
 		func(w *waiter) error { return first(w.write(much), unix.Fsync(w.fd)) }},
 	"close": {func(w *waiter) error { return w.openAlone("old/close") },
@@ -72,7 +72,7 @@ var waiterCalls = map[string]struct{ before, call func(w *waiter) error }{
 		func(w *waiter) error { w.write(much); fmt.Println("rests"); return unix.Pause() }},
 }
 
-// first is the first error.
+// first returns the first error that is not nil.
 func first(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
@@ -82,7 +82,7 @@ func first(errs ...error) error {
 	return nil
 }
 
-// waiter is the program's side.
+// waiter is the state of the child process that makes one blocking call.
 type waiter struct {
 	dir string
 	fd  int
@@ -95,8 +95,8 @@ func (w *waiter) open(name string, flags int) (err error) {
 	return err
 }
 
-// openAlone opens a file and makes the mount its only user, who needs to ask nobody before it writes, and
-// has no place to write to yet.
+// openAlone opens a file and gets the mount the capability W, but no chunk lease. So a write succeeds at once, but its
+// write-back needs the master.
 func (w *waiter) openAlone(name string) error {
 	if err := w.open(name, unix.O_WRONLY); err != nil {
 		return err
@@ -109,8 +109,8 @@ func (w *waiter) write(n int) error {
 	return err
 }
 
-// waits is the main function of a waiter. It tells the thread that will wait, makes its call when it is told
-// to and tells what came of it.
+// waits is the main function of a waiter. It prints the ID of its thread, makes its call when a byte arrives on
+// standard input, and prints the result.
 func waits(call, dir string) {
 	runtime.LockOSThread()
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGUSR1)
@@ -126,7 +126,7 @@ func waits(call, dir string) {
 	fmt.Println("result:", do.call(w))
 }
 
-// waiting is the test's side of a waiter.
+// waiting is the test's handle on a waiter process.
 type waiting struct {
 	call   string
 	cmd    *exec.Cmd
@@ -134,7 +134,7 @@ type waiting struct {
 	out    *bufio.Reader
 	thread int
 	ended  chan struct{}
-	said   string // all that it said, when it has ended
+	said   string // the waiter's output, once it has ended
 }
 
 // startWaiter returns when the waiter is about to make its call.
@@ -148,7 +148,7 @@ func startWaiter(t *testing.T, call, dir string) *waiting {
 	if err := w.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // before its mount is taken away
+	t.Cleanup(func() { // runs before the unmount
 		w.cmd.Process.Kill()
 		select {
 		case <-w.ended:
@@ -163,7 +163,7 @@ func startWaiter(t *testing.T, call, dir string) *waiting {
 	return w
 }
 
-// begin has it make its call.
+// begin tells the waiter to make its call.
 func (w *waiting) begin() {
 	go func() {
 		defer close(w.ended)
@@ -174,7 +174,7 @@ func (w *waiting) begin() {
 	w.in.Write([]byte("\n"))
 }
 
-// over says whether it has ended.
+// over reports whether the waiter has ended.
 func (w *waiting) over() bool {
 	select {
 	case <-w.ended:
@@ -184,12 +184,12 @@ func (w *waiting) over() bool {
 	}
 }
 
-// asks says whether its thread waits for an answer of the mount. One that begins another program
-// becomes the first of its process.
+// asks reports whether the waiter's thread waits for an answer of the mount. It also checks the PID, which a thread
+// takes over in execve(2).
 func (w *waiting) asks() bool { return asks(w.thread) || asks(w.cmd.Process.Pid) }
 
-// asks says whether a thread waits for a mount. What it waits for cannot be read while it closes files
-// in execve(2).
+// asks reports whether a thread waits for a FUSE answer. A stack that cannot be read in time counts as waiting, since
+// that happens while the thread closes files in execve(2).
 func asks(thread int) bool {
 	answer := make(chan bool, 1)
 	go func() {
@@ -204,7 +204,7 @@ func asks(thread int) bool {
 	}
 }
 
-// stays says whether a condition holds all the time for a while.
+// stays reports whether cond holds throughout the duration d.
 func stays(d time.Duration, cond func() bool) bool {
 	for begin := time.Now(); time.Since(begin) < d; time.Sleep(10 * time.Millisecond) {
 		if !cond() {
@@ -229,11 +229,11 @@ func TestKillWaiting(t *testing.T) {
 	for call := range waiterCalls {
 		all[call] = startWaiter(t, call, c.mnt)
 	}
-	// Of a directory that another mount looks at nobody is the only user. Its names are known, and those
-	// that do not exist.
+	// The other mount lists the directories, so that no mount gets W on them. This mount caches their names, and the
+	// missing ones.
 	c.sh("O=" + other + `; cd $M/shared; n='1/created 2/made 3/renamed 5/linked'; ls -lR $O/shared; ls -lR . ; fails stat $n; fails stat $n; stat ../unlink`)
 	masters := c.Processes("master")
-	// With a lease from before, what is written would need no master.
+	// Under an earlier chunk lease, writes would need no master.
 	c.until(time.Minute, "no chunk is open for writing", func() bool { return c.status().Chunks.Leased == 0 })
 	probe := c.background("probe", "sh", "-c", `while stat "$0" > /dev/null; do echo; sleep 0.1; done`, filepath.Join(c.mnt, "old/list"))
 	c.must(probe.AwaitLog("\n"))
@@ -253,7 +253,7 @@ func TestKillWaiting(t *testing.T) {
 			w.begin()
 		}
 	}
-	// Then the rights run out: a program that asks for the same thing again and again stops.
+	// Then the capabilities expire: a program that repeats a cached call blocks.
 	began := time.Now()
 	c.until(time.Minute, "the rights have run out", func() bool {
 		n := len(probe.Log())
@@ -279,7 +279,7 @@ func TestKillWaiting(t *testing.T) {
 				return w.asks()
 			})
 			if call == "exec" {
-				break // it handles nothing any more
+				break // a process in execve handles no more signals
 			}
 			if err := unix.Tgkill(w.cmd.Process.Pid, w.thread, syscall.SIGUSR1); err != nil {
 				t.Fatal(err)
@@ -323,8 +323,8 @@ func TestKillWaiting(t *testing.T) {
 	t.Logf("a shell and its child: killed in %v", time.Since(began))
 
 	resume()
-	c.sh(`touch $M/back; sync $M/back`) // behind all that was asked for before
-	// What the kernel believes of each name, without a listing that would tell it better.
+	c.sh(`touch $M/back; sync $M/back`) // queues behind all earlier requests
+	// view shows what the kernel has cached of each name. It avoids a listing, which would refresh the cache.
 	view := func(dir string) string {
 		b, _ := exec.Command("sh", "-c", `cd "$0/shared" && stat -c '%n %s %h %i' ../unlink 1/created 2/made 3/rename 3/renamed 4/unlink 5/link 5/linked 6/cut 2>&1 | sort`, dir).CombinedOutput()
 		return string(b)
@@ -401,7 +401,7 @@ func TestKillWaitingForData(t *testing.T) {
 	c := start(t, "--servers", "2")
 	calls := []string{"read", "fsync", "close", "exec"}
 	c.sh(`mkdir $M/old; for f in read fsync close exec; do echo x > $M/old/$f; sync $M/old/$f; done`)
-	dir := c.second() // which has no data yet
+	dir := c.second() // a new mount has no data cached
 	all := make(map[string]*waiting)
 	for _, call := range calls {
 		all[call] = startWaiter(t, call, dir)

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestNoHoleWhereAnotherMountHasAppended: a program reads the page in which the file ended before another mount appended to
-// it, and then changes the file further behind. What was appended in that page is still there.
+// TestNoHoleWhereAnotherMountHasAppended: a program reads the page in which the file ended before another mount
+// appended to it, and then changes the file at a higher offset. What was appended in that page is still there.
 func TestNoHoleWhereAnotherMountHasAppended(t *testing.T) {
 	c := start(t)
 	other := c.second()

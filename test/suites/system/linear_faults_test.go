@@ -19,7 +19,8 @@ import (
 )
 
 // TestLinearizableWriters checks histories of mounts that write one file, beside snapshots and the deaths of a further
-// writer, of chunkservers and of leaders. VARVE_LINEAR is for how long, in copies and again in stripes.
+// writer, of chunkservers and of leaders. VARVE_LINEAR sets the duration, once for replicas and once for erasure
+// coding.
 func TestLinearizableWriters(t *testing.T) {
 	long, err := time.ParseDuration(os.Getenv("VARVE_LINEAR"))
 	if err != nil {
@@ -77,11 +78,11 @@ func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, lo
 	}
 }
 
-// strike is the nth fault of TestLinearizableWriters.
+// strike injects the nth fault of TestLinearizableWriters.
 func (c *cluster) strike(n int, mortal string, random *rand.Rand) {
 	kill := func(pids ...int) {
 		if len(pids) > 0 {
-			_ = syscall.Kill(pids[random.IntN(len(pids))], syscall.SIGKILL) // it may be starting again
+			_ = syscall.Kill(pids[random.IntN(len(pids))], syscall.SIGKILL) // the process may be restarting already
 		}
 	}
 	switch lead := c.awaitWhole(); n % 6 {

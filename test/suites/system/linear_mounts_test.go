@@ -17,12 +17,13 @@ import (
 type mountPool struct {
 	c        *cluster
 	name     string
-	exact    bool // they have direct_io
+	exact    bool // the mounts have the option direct_io
 	settings testbed.Settings
 	mounts   map[*testbed.Setting][]*testbed.Mount
 }
 
-// newMountPool has the settings of VARVE_SETTINGS, or else the usual ones. It ends with the test.
+// newMountPool returns a pool with the settings in VARVE_SETTINGS, or else those in usual. Its mounts end with the
+// test.
 func (c *cluster) newMountPool(name, usual string, exact bool) *mountPool {
 	settings, err := testbed.ParseSettings(cmp.Or(os.Getenv("VARVE_SETTINGS"), usual))
 	c.must(err)
@@ -50,7 +51,8 @@ func (p *mountPool) draw(n int, random *rand.Rand) (mounts []linear.Mount, setti
 }
 
 func (p *mountPool) add(s *testbed.Setting) error {
-	own := &testbed.Cluster{Program: program, Dir: p.c.Dir, Env: p.c.Env} // only one goroutine may start the processes of c
+	// A separate Cluster, since only one goroutine may start the processes of p.c.
+	own := &testbed.Cluster{Program: program, Dir: p.c.Dir, Env: p.c.Env}
 	m, err := own.NewMount(fmt.Sprint(p.name, "-", s, "-", len(p.mounts[s])+1))
 	if err != nil {
 		return err

@@ -23,10 +23,10 @@ import (
 	"github.com/varvefs/varve/test/stress/names"
 )
 
-// TestLinearizable checks histories of four mounts; package linear says against what. VARVE_LINEAR is for how long
-// each subtest goes on. VARVE_ROWS and VARVE_SKIP_ROWS are regular expressions that select rows of test/stress/calls.
-// Each history draws its mounts from the settings of test/rig/testbed, or from those that VARVE_SETTINGS names. In a
-// brief run only the subtest names does.
+// TestLinearizable checks histories of four mounts; package linear describes the model. VARVE_LINEAR sets the duration
+// of each subtest. VARVE_ROWS and VARVE_SKIP_ROWS are regular expressions that select rows of test/stress/calls. Each
+// history draws its mounts from the settings of test/rig/testbed, or from those that VARVE_SETTINGS names. In a brief
+// run only the subtest "names" draws settings.
 func TestLinearizable(t *testing.T) { seeds.Run(t, testLinearizable) }
 
 func testLinearizable(t *testing.T, seed uint64) {
@@ -34,13 +34,14 @@ func testLinearizable(t *testing.T, seed uint64) {
 	c := start(t, "--ha")
 	in := func(t *testing.T) *cluster { return &cluster{Cluster: c.Cluster, t: t} }
 	mount := func(t *testing.T, m linear.Mount, args ...string) linear.Mount {
-		m.Dir, m.Setting = filepath.Join(t.TempDir(), fmt.Sprint(len(c.Processes("mount")))), "root" // it names the log
+		// The directory's name also names the mount's log, so it must be unique.
+		m.Dir, m.Setting = filepath.Join(t.TempDir(), fmt.Sprint(len(c.Processes("mount")))), "root"
 		in(t).must(c.Mount(nil, m.Dir, args...))
 		t.Cleanup(func() { in(t).unmount(m.Dir) })
 		return m
 	}
 	settings := ""
-	if long == 0 { // the others have known faults, which are rare, but could change the verdict
+	if long == 0 { // the other settings have rare known faults, which could change the verdict
 		settings = testbed.Root.Name
 	}
 	pool, check := c.newMountPool("mount", settings, false), c.newHistoryCheck(seed, linearMixes(long > 0))
@@ -91,7 +92,7 @@ func testLinearizable(t *testing.T, seed uint64) {
 		lead := c.awaitWhole()
 		histories.Go(func() { check.run(t, pool, 4, nil, func() bool { return !over.Load() }) })
 		for begun, again := time.Now(), true; again; again = time.Since(begun) < long && !t.Failed() {
-			time.Sleep(200 * time.Millisecond) // into a history
+			time.Sleep(200 * time.Millisecond) // so that it happens during a history
 			c.must(syscall.Kill(int(lead.Pid), syscall.SIGKILL))
 			for killed := lead.Pid; lead.Pid == killed; {
 				lead = c.awaitWhole()
@@ -138,8 +139,8 @@ func (c *cluster) newHistoryCheck(seed uint64, mixes []linear.Mix) *historyCheck
 	return check
 }
 
-// run decides one history of each mix, and then goes on while more are wanted. An undecided one is replaced by another of
-// its mix. That may happen to a tenth of them, and to ten more: calls overlap more on a busy machine.
+// run checks one history of each mix, and goes on while more returns true. An undecided history is replaced by another
+// of its mix. That may happen to a tenth of them, plus ten: calls overlap more on a busy machine.
 //
 // Each history has n mounts of the pool, and the further ones. A round of names follows each one with Mix.Names.
 func (c *historyCheck) run(t *testing.T, pool *mountPool, n int, further []linear.Mount, more func() bool) {
@@ -194,14 +195,14 @@ func (c *historyCheck) next(pool *mountPool, n int, what string) ([]linear.Mount
 	return mounts, err
 }
 
-// watch ends calls that hang by killing the mounts, and keeps their logs with all goroutines.
+// watch runs do, and kills the mounts if it hangs. It keeps their logs, with all goroutines.
 func (c *historyCheck) watch(mounts []linear.Mount, do func() error) error {
 	hang := make(chan error, 1)
 	watch := time.AfterFunc(process.Patience, func() {
 		for _, pid := range c.cluster.Processes("mount") {
-			_ = syscall.Kill(pid, syscall.SIGQUIT) // it may have ended
+			_ = syscall.Kill(pid, syscall.SIGQUIT) // the process may have ended
 		}
-		time.Sleep(5 * time.Second) // for their logs
+		time.Sleep(5 * time.Second) // lets the mounts log their goroutines
 		kept, err := (*lan.Host)(nil).Run("sh", "-c", `to=$(mktemp -dp /var/tmp) && cp "$0"/*.log "$to" && echo "$to"`, c.cluster.Dir)
 		for _, m := range mounts {
 			_ = syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH) // it may be gone
@@ -215,7 +216,8 @@ func (c *historyCheck) watch(mounts []linear.Mount, do func() error) error {
 	return err
 }
 
-// TestTailBesideStat follows logs of two other mounts with tail, while another program on its mount looks at them.
+// TestTailBesideStat follows with tail the logs that two other mounts write, while another program on tail's mount
+// stats them.
 func TestTailBesideStat(t *testing.T) {
 	long, err := time.ParseDuration(os.Getenv("VARVE_LINEAR"))
 	if err != nil {

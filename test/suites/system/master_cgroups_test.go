@@ -53,14 +53,14 @@ func (m *groupedMaster) kill() {
 	pids := m.pids()
 	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
 		for _, pid := range pids {
-			_ = syscall.Kill(pid, signal) // it may have ended
+			_ = syscall.Kill(pid, signal) // the process may have ended
 		}
 	}
 	m.process.Kill()
 	_ = process.AwaitEnd(pids...)
 }
 
-// check fails if the kernel has killed a process of the group, and logs the peak of the master.
+// check fails if the kernel has killed a process of the cgroup, and logs the master's peak memory.
 func (m *groupedMaster) check(t *testing.T) {
 	file := "memory.oom_control"
 	if m.group.v2 {
@@ -78,7 +78,7 @@ func (m *groupedMaster) check(t *testing.T) {
 	}
 }
 
-// Frequent images, of which one is kept, make a master that was down fetch one.
+// imageEvery is so short that a master that was down must fetch an image, since only one is kept.
 const imageEvery = 20 * time.Second
 
 // startGrouped starts three masters with the default memory limit in cgroups, and two chunkservers. It returns
@@ -114,12 +114,13 @@ func startGrouped(c *cluster, limit int) (masters []*groupedMaster, clients []st
 	return masters, clients
 }
 
-// filler makes files in directories of filesPerDir below one of its own. Each withData-th file has its name as its data.
+// filler makes files in directories of filesPerDir below one of its own. Each withData-th file has its name as its
+// data.
 type filler struct {
 	c     *client.Client
 	top   inode.Ino
 	dirs  []inode.Ino
-	files int // whose close has succeeded
+	files int // number of files whose close has succeeded
 }
 
 const filesPerDir, withData = 10_000, 4
@@ -247,7 +248,7 @@ func connectTo(c *cluster, masters []string, intents string) *client.Client {
 	return lib
 }
 
-// TestMastersInCgroups is 'make full-masters'.
+// TestMastersInCgroups fills masters that run under a cgroup's memory limit. 'make full-masters' runs it.
 func TestMastersInCgroups(t *testing.T) {
 	mib, _ := strconv.Atoi(os.Getenv("VARVE_MASTER_MIB"))
 	if mib == 0 {

@@ -24,7 +24,8 @@ func (c *cluster) awaitProblem(kind string, present bool) {
 	}))
 }
 
-// TestMasterMemoryLimit fills a master with a tiny limit through a mount: each call either fails with ENOSPC or lasts.
+// TestMasterMemoryLimit fills a master with a tiny limit through a mount: each call either fails with ENOSPC or takes
+// effect for good.
 func TestMasterMemoryLimit(t *testing.T) {
 	c := newCluster(t)
 	c.Env = append(c.Env, "VARVE_MASTER_MEMORY_LIMIT=1MiB")
@@ -40,7 +41,8 @@ func TestMasterMemoryLimit(t *testing.T) {
 	room, files := freeInodes(), 0
 	for ; files <= 2*room; files++ {
 		err := os.WriteFile(name(files), []byte(name(files)), 0o644)
-		if errors.Is(err, unix.ENOSPC) && files < room/2 { // on a busy machine the room runs out early, and must come back
+		// On a busy machine the master may refuse early, but must then accept files again.
+		if errors.Is(err, unix.ENOSPC) && files < room/2 {
 			c.until(time.Minute, "there is room", func() bool { err = os.WriteFile(name(files), []byte(name(files)), 0o644); return err == nil })
 		} else if errors.Is(err, unix.ENOSPC) {
 			break

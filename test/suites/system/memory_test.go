@@ -46,7 +46,7 @@ func limitMemory(t *testing.T, limit int) *memoryGroup {
 	t.Cleanup(func() {
 		err := os.Remove(dir)
 		for end := time.Now().Add(latency.Hang); errors.Is(err, unix.EBUSY) && time.Now().Before(end); err = os.Remove(dir) {
-			time.Sleep(10 * time.Millisecond) // the kernel is not through with a process that has ended
+			time.Sleep(10 * time.Millisecond) // the kernel may still be cleaning up an ended process
 		}
 		if err != nil {
 			t.Errorf("the test's cgroup stays: %v", err)
@@ -97,7 +97,7 @@ func residentPeak(t *testing.T, pid int) int {
 	return kib << 10
 }
 
-// pattern fills b with what a file has at off, a multiple of 8: each word tells file and place.
+// pattern fills b with the test data of a file at off, a multiple of 8. Each word encodes the file and its offset.
 func pattern(b []byte, file uint64, off int) {
 	for i := 0; i < len(b); i += 8 {
 		binary.LittleEndian.PutUint64(b[i:], file<<40|uint64(off+i))
@@ -139,11 +139,11 @@ func readPattern(name string, file uint64, next func() (off, n int)) error {
 		if pattern(want[:n], file, off); !bytes.Equal(got[:n], want[:n]) {
 			return fmt.Errorf("%s: wrong bytes in %d..%d", name, off, off+n)
 		}
-		_ = unix.Fadvise(int(f.Fd()), int64(off), int64(n), unix.FADV_DONTNEED) // the mount is to be asked again
+		_ = unix.Fadvise(int(f.Fd()), int64(off), int64(n), unix.FADV_DONTNEED) // the next read must reach the mount
 	}
 }
 
-// fromStart is all of a file of the given size, for readPattern.
+// fromStart returns the ranges for readPattern that cover a file of the given size in order.
 func fromStart(size int) func() (off, n int) {
 	at := 0
 	return func() (int, int) {
@@ -164,8 +164,8 @@ func together(n int, f func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// TestLittleMemory: a mount on a machine with little memory lives through loads of which
-// each wants more than there is, and every byte is right.
+// TestLittleMemory: a mount with little memory survives workloads that each want more than it has, and every byte is
+// right.
 func TestLittleMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("loads larger than memory take minutes; -short leaves them out")

@@ -38,7 +38,7 @@ var (
 	labelUse   = regexp.MustCompile(`\$labels\.(\w+)|by \(([\w, ]+)\)`)
 )
 
-// unexported lists the metrics of a rule or a query that are not among the scraped, and its labels that none of them has.
+// unexported lists the metrics and labels that a rule or query uses, but that are missing from the scraped text.
 func unexported(query, scraped string) (list []string) {
 	labels := `job="instance="role="` // Prometheus adds these
 	for _, name := range metricName.FindAllString(query, -1) {
@@ -57,7 +57,8 @@ func unexported(query, scraped string) (list []string) {
 	return list
 }
 
-// shippedQueries returns those about mirrors, which have series only where there is one, or the others.
+// shippedQueries returns the queries of the alerts and the dashboard: either those about mirrors, which have series
+// only where there is a mirror, or all others.
 func shippedQueries(t testing.TB, ofMirrors bool) []string {
 	rules, err := os.ReadFile("../../../packaging/monitoring/varve-rules.yml")
 	if err != nil {
@@ -68,7 +69,8 @@ func shippedQueries(t testing.TB, ofMirrors bool) []string {
 }
 
 // TestRulesHaveTheirMetrics: the daemons of a cluster on three hosts export every metric and label that an alert or the
-// dashboard asks for. The counter of VarveAddressClaimed, which is the supervisor's, rises when another host takes the address.
+// dashboard asks for. The counter of VarveAddressClaimed, which is the supervisor's, rises when another host takes the
+// address.
 func TestRulesHaveTheirMetrics(t *testing.T) {
 	a, b, c := machines(t)
 	const voters = "1=10.77.2.1:9419,2=10.77.2.2:9419"

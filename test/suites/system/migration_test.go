@@ -16,9 +16,9 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// TestMigration upgrades the only chunkserver of a cluster of each release, and kills it at random moments of its
-// first starts. The files must equal their twins in a local directory. test/suites/migrate does the like to a store alone,
-// at given disk operations and with the way back.
+// TestMigration upgrades the only chunkserver of a cluster of each release, and kills it at random moments of its first
+// starts. The files must equal their twins in a local directory. test/suites/migrate tests a store alone, with kills at
+// given disk operations, and also tests the downgrade.
 func TestMigration(t *testing.T) {
 	if os.Getenv("VARVE_MIGRATIONS") == "" {
 		t.Skip("it builds the releases; run 'make migration'")
@@ -56,7 +56,7 @@ func testMigration(t *testing.T, release, copyFile string, seed uint64) {
 	c.until(10*time.Minute, "the chunkserver has written two checkpoints", func() bool {
 		change()
 		_, err := os.Stat(filepath.Join(c.Dir, "chunkd1/checkpoint-0"))
-		return (err == nil || release >= "0.3.0") && step >= 3 // later releases write none
+		return (err == nil || release >= "0.3.0") && step >= 3 // releases from 0.3.0 on write no checkpoint file
 	})
 
 	proc := fmt.Sprintf("/proc/%d/", c.Processes("chunkd1")[0])
@@ -93,7 +93,7 @@ func testMigration(t *testing.T, release, copyFile string, seed uint64) {
 	}
 }
 
-const tinyIndexCache = "VARVE_CHUNKD_INDEX_CACHE=4KiB" // the least that it takes
+const tinyIndexCache = "VARVE_CHUNKD_INDEX_CACHE=4KiB" // the smallest cache that chunkd accepts
 
 // changeFiles writes a large file and small ones, copies, overwrites and removes, differently for each n.
 const changeFiles = `

@@ -27,7 +27,7 @@ func TestMirrorCommands(t *testing.T) {
 	s.same(".")
 	takeOverMirror(s)
 
-	// A loses its newest snapshot, as if it were set back.
+	// Site A loses its newest snapshot, as if it were rolled back.
 	const drop = `for s in $names; do varve snap release $P $s --as 'mirror site-b'; varve snap remove varve:/projects $s; done`
 	a.run(`[ $(ls $P/.snapshot | wc -l) -le 4 ]; rm $P/big; names=$(ls $P/.snapshot | tail -1); ` + drop)
 	b.run(`refused --rollback varve mirror sync $P; test -e $P/big; varve mirror sync $P --rollback > said

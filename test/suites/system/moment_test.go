@@ -28,24 +28,24 @@ const (
 	counterSize  = 8192
 )
 
-// counter writes the numbers 1, 2, 3 ... in quick succession, each into the next one of its slots, which lie in several chunks of
-// several files. So whoever sees its files as they were in one moment finds numbers in a row.
+// counter writes the numbers 1, 2, 3 ... in quick succession, each into the next one of its slots, which lie in several
+// chunks of several files. So a copy of its files from one moment has consecutive numbers.
 type counter struct {
 	dir    string // below the mounts
 	mapped bool   // it writes into a mapping
-	last   uint64 // number that was written
+	last   uint64 // the last number written
 	// Number n was being written from began[n] to ended[n].
 	began, ended []time.Duration
 }
 
-// slot tells where a number goes.
+// slot returns the file and the offset at which the number n is written.
 func (c *counter) slot(n uint64) (file string, off int64) {
 	k := int64(n % counterSlots)
 	row := k / counterFiles
 	return fmt.Sprintf("%s/%d", c.dir, k%counterFiles), row*counterSize + row%2*chunk.Size
 }
 
-// page is what a slot has with a number.
+// page returns the bytes that are written for the number n.
 func (c *counter) page(n uint64) []byte {
 	b := make([]byte, counterSize)
 	for i := 0; n > 0 && i < len(b); i += 8 {
@@ -88,7 +88,7 @@ func (c *counter) count(mnt string, since time.Time, stop *atomic.Bool) error {
 			pace(10 * time.Millisecond)
 		}
 		if c.mapped {
-			time.Sleep(50 * time.Microsecond) // it would need a processor for itself
+			time.Sleep(50 * time.Microsecond) // without a pause the loop would take a whole processor
 			continue
 		}
 		if n%97 == 0 {
@@ -115,7 +115,7 @@ func (m mapping) WriteAt(b []byte, off int64) (int, error) { return copy(m[off:]
 
 func (m mapping) close() { _ = unix.Munmap(m) }
 
-// read finds the last number in a copy of its files, all of which must be as they were then.
+// read returns the last number in a copy of the counter's files. It fails unless all slots are from that same moment.
 func (c *counter) read(top string) (last uint64, err error) {
 	var got [counterSlots][]byte
 	for k := range uint64(counterSlots) {
@@ -125,7 +125,7 @@ func (c *counter) read(top string) (last uint64, err error) {
 			return 0, err
 		}
 		got[k] = make([]byte, counterSize)
-		_, err = f.ReadAt(got[k], off) // a slot may be behind the end
+		_, err = f.ReadAt(got[k], off) // a slot may lie beyond the end
 		_ = f.Close()
 		if n := binary.LittleEndian.Uint64(got[k]); n > last {
 			last = n
@@ -136,7 +136,7 @@ func (c *counter) read(top string) (last uint64, err error) {
 	for k := range uint64(counterSlots) {
 		want := last - (last+counterSlots-k)%counterSlots
 		if want > last {
-			want = 0 // it was never written
+			want = 0 // the slot was never written
 		}
 		if name, off := c.slot(k); !bytes.Equal(got[k], c.page(want)) {
 			return 0, fmt.Errorf("%s/%s has %d at %d, and must have %d, since the last number is %d",
@@ -146,7 +146,8 @@ func (c *counter) read(top string) (last uint64, err error) {
 	return last, nil
 }
 
-// within checks a copy that was made from one time to another, whose pages need not be of one moment: what was written before is in it.
+// within checks a copy that was made between the times asked and done. Its pages need not be from one moment, but it
+// must have all that was written before, and nothing written afterwards.
 func (c *counter) within(top string, asked, done time.Duration) error {
 	for k := range uint64(counterSlots) {
 		name, off := c.slot(k)
@@ -155,7 +156,7 @@ func (c *counter) within(top string, asked, done time.Duration) error {
 			return err
 		}
 		var b [8]byte
-		_, _ = f.ReadAt(b[:], off) // it may be behind the end
+		_, _ = f.ReadAt(b[:], off) // the slot may lie beyond the end
 		_ = f.Close()
 		n := binary.LittleEndian.Uint64(b[:])
 		next := n + counterSlots
@@ -174,7 +175,8 @@ func (c *counter) within(top string, asked, done time.Duration) error {
 	return nil
 }
 
-// sameCopies opens the stores of the chunkservers of a stopped cluster and compares all copies of each chunk, byte by byte.
+// sameCopies opens the stores of the chunkservers of a stopped cluster and compares all copies of each chunk, byte by
+// byte.
 func sameCopies(t *testing.T, dirs []string) {
 	type seen struct {
 		dir  string
@@ -192,7 +194,7 @@ func sameCopies(t *testing.T, dirs []string) {
 			t.Fatal(err)
 		}
 		store.Chunks(func(id chunk.ID, info segment.Info) bool {
-			if id>>63 != 0 { // what is noted beside a chunk
+			if id>>63 != 0 { // a note about a chunk, and not a chunk
 				return true
 			}
 			data := make([]byte, info.Length)
@@ -245,14 +247,14 @@ func copyChunks(from, to string) error {
 	}
 }
 
-// moments takes copies of a tree in which counters write.
+// moments takes snapshots and other copies of a tree in which counters write.
 type moments struct {
 	t           *testing.T
 	c           *cluster
 	mounts      []string
 	since       time.Time
 	writers     []*counter
-	asked, done []time.Duration // of each copy
+	asked, done []time.Duration // when each copy began and ended
 }
 
 // take makes the next copy: of the tree, and then of the files of one writer, each by itself.
@@ -280,7 +282,7 @@ func (m *moments) take() error {
 
 // check looks at a copy through a mount.
 func (m *moments) check(i int, mnt string) {
-	from, to := time.Duration(0), m.done[i] // the moment is between them
+	from, to := time.Duration(0), m.done[i] // bounds on the moment that the copy shows
 	for _, w := range m.writers {
 		if w.mapped {
 			if err := w.within(fmt.Sprintf("%s/copy%d", mnt, i), m.asked[i], m.done[i]); err != nil {
@@ -313,7 +315,8 @@ func (m *moments) check(i int, mnt string) {
 // TestSnapshotOfOneMoment copies files while programs write to them on two mounts, and chunkservers die. What
 // is in a snapshot, of all writers, must have been there at one moment, and all chunkservers must have the same bytes.
 func TestSnapshotOfOneMoment(t *testing.T) {
-	t.TempDir() // all of them are removed after the comparison
+	// Call TempDir first, so that the temporary directories are removed only after the comparison.
+	t.TempDir()
 	var stores []string
 	t.Cleanup(func() {
 		if !t.Failed() {

@@ -16,19 +16,19 @@ import (
 )
 
 // The files of cmd/varve/internal/moosefs/testdata have shell commands, and what the tools of MooseFS 3.0.117 answer to
-// them in an empty directory with goal 2 on three chunkservers. Where Varve answers something else, on purpose, the reason
-// and that answer follow. With VARVE_RECORD_MOOSEFS=DIR, a directory on a MooseFS, TestMooseFSTools writes the answers
-// of the tools that are installed there.
+// them in an empty directory with goal 2 on three chunkservers. Where Varve answers something else, on purpose, the
+// reason and that answer follow. With VARVE_RECORD_MOOSEFS=DIR, a directory on a MooseFS, TestMooseFSTools writes the
+// answers of the tools that are installed there.
 
 // recorded is one command of such a file.
 type recorded struct {
 	command string
 	answer  string // of MooseFS
-	reason  string // why ours is another one
+	reason  string // why Varve's answer differs
 	own     string
 }
 
-// want is what Varve is to answer.
+// want returns the answer that Varve must give.
 func (r *recorded) want() string {
 	if r.reason != "" {
 		return r.own
@@ -60,7 +60,7 @@ func readRecorded(t *testing.T, file string) (all []recorded) {
 	return all
 }
 
-// writeRecorded is the reverse.
+// writeRecorded writes a file in the format that readRecorded reads.
 func writeRecorded(t *testing.T, file string, all []recorded) {
 	var b strings.Builder
 	prefixed := func(prefix, text string) {
@@ -78,7 +78,7 @@ func writeRecorded(t *testing.T, file string, all []recorded) {
 	}
 }
 
-// shellIn runs a command in a directory and gives its output, with the exit status behind it unless that is 0.
+// shellIn runs a command in a directory and returns its output, followed by the exit status unless that is 0.
 func shellIn(t *testing.T, dir, path, command string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), latency.Bound(time.Minute))
@@ -106,16 +106,16 @@ var alike = []struct {
 	{regexp.MustCompile(`[0-9A-F]{16}_[0-9A-F]{8} / \(id:\d+ ver:\d+\)`), "ID_VERSION / (id:ID ver:VERSION)"},
 	{regexp.MustCompile(`copy (\d+): \d+\.\d+\.\d+\.\d+:\d+ `), "copy $1: ADDRESS "},
 	{regexp.MustCompile(`/[^ >]*/mnt/`), "MNT/"},
-	// The path is there already, and so is the name of the error.
+	// Drop the repeated path and the errno's name, and keep the error's text.
 	{regexp.MustCompile(`: realpath error on \(.*\): E[A-Z]+ \((.*)\)`), ": $1"},
 }
 
 func normal(text string) string {
-	text = strings.ReplaceAll(text, "\r", "") // which begins a line after a progress bar
+	text = strings.ReplaceAll(text, "\r", "") // a progress bar leaves carriage returns
 	for _, a := range alike {
 		text = a.pattern.ReplaceAllString(text, a.by)
 	}
-	// What is stored is not what MooseFS stores: only the place of the number counts.
+	// Stored sizes differ from those of MooseFS, so compare only the position of the number.
 	return sizes.ReplaceAllStringFunc(text, func(line string) string { return line[:10] + strings.Repeat("#", len(line)-10) })
 }
 

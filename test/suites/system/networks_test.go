@@ -31,7 +31,8 @@ func newTwoNetworks(t *testing.T, servers int) *twoNetworks {
 	for i := range servers {
 		m := n.machine(fmt.Sprint("s", i+1), publicNet, publicNet+"1", "1GiB")
 		n.must(m.Card("eth1"))
-		// Both cards are on one bridge, so each must answer only for its own address. All have that of a container bridge.
+		// Both cards are on one bridge, so each must answer ARP only for its own address. Every server also gets
+		// 172.17.0.1, as from a container bridge.
 		m.sh(fmt.Sprintf(`echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore; ip addr add 172.17.0.1/16 dev lo
 			ip addr add %s%d/24 dev eth1; ip addr add fd77::%[2]d/64 dev eth0 nodad`, privateNet, i+1))
 		n.servers = append(n.servers, m)
@@ -63,7 +64,8 @@ func (n *twoNetworks) sent(what string, do func()) (public, private int) {
 	return public, private
 }
 
-// takes repeats do until the servers send its bytes in one network only. On a busy machine a mount avoids chains at times.
+// takes repeats do until the servers send its bytes in the given network only. It retries because on a busy machine a
+// mount at times avoids chains.
 func (n *twoNetworks) takes(network, what string, do func()) {
 	n.t.Helper()
 	n.must(n.Await(time.Minute, what+" takes the network "+network, func() bool {
@@ -90,7 +92,7 @@ func (n *twoNetworks) verify(flags ...string) {
 
 func (n *twoNetworks) varve(args string) string { return n.client.sh(n.Program + " " + args) }
 
-// convert gives the file a class, and waits until fileinfo lists so many copies or parts.
+// convert gives the file a class, and waits until fileinfo lists count replicas or parts.
 func (n *twoNetworks) convert(class, word string, count int) {
 	n.varve("class set " + class + " /mnt/varve/f")
 	n.must(n.Await(time.Minute, "the file is stored as "+class, func() bool {

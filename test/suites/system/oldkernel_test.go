@@ -15,7 +15,8 @@ import (
 // oldKernelEnv has the test binary call execOnLinux310.
 const oldKernelEnv = "VARVE_TEST_OLD_KERNEL"
 
-// execOnLinux310 runs a program without the system calls that came after Linux 3.10, and without timers on the boot clock.
+// execOnLinux310 runs a program without the system calls that came after Linux 3.10, and without timers on the boot
+// clock.
 func execOnLinux310(args []string) error {
 	runtime.LockOSThread()
 	const load, jump, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_K, unix.BPF_RET | unix.BPF_K

@@ -12,7 +12,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// operatorsDay has all commands of an operator. Voter 2 and the chunkserver $OFF are down, and $ON is up.
+// operatorsDay has scripts that use every command of an operator. Voter 2 and the chunkserver $OFF are down, and $ON is
+// up.
 var operatorsDay = []string{
 	`varve status > out; grep 'standby.*down' out; fails grep -i upgrade out; cmp data $P/old
 	cmp -n 2M data $M/open; echo more >> $M/open; sync $M/open
@@ -60,7 +61,7 @@ var operatorsDay = []string{
 	refused 'forget it' varve server drain $OFF`,
 }
 
-// operatorsEvening gives the two up. Voter 4 runs by then.
+// operatorsEvening removes the dead voter and chunkserver for good, and adds voter 4, which runs by then.
 const operatorsEvening = `varve server forget $OFF; varve master remove 2; varve master add 4 10.77.2.4:9419
 	varve endsession b:/mnt/b; varve endsession --force a:$M`
 
@@ -132,7 +133,7 @@ func TestDayAfterAPowerCut(t *testing.T) {
 	}
 }
 
-// subcommand finds them in a help, behind its usage.
+// subcommand matches the subcommands that a help text lists after its usage.
 var subcommand = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) `)
 
 // commandsBelow lists the commands down to the second level, without those of notForASite.

@@ -16,7 +16,7 @@ func TestPrograms(t *testing.T) {
 		t.Skip("programs on a mount take a minute; -short leaves them out")
 	}
 	c := newCluster(t)
-	c.Env = nil // segments as servers have them
+	c.Env = nil // use the default segment size
 	c.up()
 	sizes := []string{
 		"TREES='os runtime/pprof' NET=net/http OS=os/exec COMMITS=20 MIB=16 DBENCH=2",

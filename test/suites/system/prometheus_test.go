@@ -20,13 +20,13 @@ import (
 	"github.com/varvefs/varve/test/suites/monitoring"
 )
 
-// prometheus is a real one that watches a cluster.
+// prometheus is a real Prometheus server that scrapes a cluster.
 type prometheus struct {
 	t   *testing.T
 	url string
 }
 
-// watch starts Prometheus with the rules that are shipped. What they wait for before an alert fires is left out.
+// watch starts Prometheus with the shipped rules, but without their "for" delays and their intervals.
 func watch(c *cluster, targets map[string][]string) *prometheus {
 	t := c.t
 	t.Helper()
@@ -51,7 +51,7 @@ func watch(c *cluster, targets map[string][]string) *prometheus {
 	return &prometheus{t, "http://" + addr}
 }
 
-// explained makes sure that a daemon says what each of its metrics is.
+// explained checks that a daemon has a help text for each of its metrics.
 func explained(t *testing.T, addr string) {
 	t.Helper()
 	text := get(t, "http://"+addr+"/metrics")
@@ -111,7 +111,7 @@ func TestPrometheus(t *testing.T) {
 	}
 	p := watch(c, map[string][]string{"master": {at.HTTP, at.HTTP2}, "metalogger": {at.HTTP3}, "chunkserver": at.Metrics})
 	c.until(time.Minute, "Prometheus has asked all daemons", func() bool { return len(p.ask("up == 1")) == 3+len(at.Metrics) })
-	// Until the leader was asked, nobody seems to lead. What is about speed depends on the machine.
+	// Until the leader has been scraped, no master seems to lead. Alerts about speed depend on the machine.
 	c.until(time.Minute, "a cluster that is well has no alerts", func() bool {
 		return p.ask(`absent(ALERTS{alertname!~"VarveChangelogSlow|VarveDiskSlow|VarveMasterBusy|VarveFailover"})`) != nil
 	})
@@ -119,7 +119,7 @@ func TestPrometheus(t *testing.T) {
 		c.until(time.Minute, title+" is green", func() bool { return p.ask("absent("+red+")") != nil })
 	}
 	hideDirectory(c, p)
-	starve(c, p) // long before the failover: its ports rest for up to a second afterwards
+	starve(c, p) // well before the failover: the metalogger's ports pause for up to a second afterwards
 
 	// Only its first block has this text: the copies may store their blocks in different orders.
 	data := append(bytes.Repeat([]byte("All copies of this are damaged. "), 128), make([]byte, 1<<20-4096)...)
@@ -171,7 +171,7 @@ func TestPrometheus(t *testing.T) {
 	c.stop("master")
 	p.fires(c, "VarveNoLeader")
 	for title, red := range monitoring.RedNumbers("varve") {
-		if title != "Space used" { // which the chunkservers still report
+		if title != "Space used" { // the chunkservers still report that number
 			c.until(time.Minute, title+" is red", func() bool { return p.ask(red) != nil })
 		}
 	}

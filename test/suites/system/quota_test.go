@@ -15,7 +15,7 @@ import (
 	"github.com/varvefs/varve/conf"
 )
 
-// quotaSize is the quota of TestQuota. VARVE_TEST_QUOTA=1GiB makes it another one.
+// quotaSize returns the quota for TestQuota. VARVE_TEST_QUOTA, such as 1GiB, overrides it.
 func quotaSize(t *testing.T) int64 {
 	text := os.Getenv("VARVE_TEST_QUOTA")
 	if text == "" {
@@ -28,8 +28,8 @@ func quotaSize(t *testing.T) int64 {
 	return int64(size)
 }
 
-// TestQuota: eight writers on four mounts fill a directory. Each ends with EDQUOT, all together have no more than the quota and almost
-// all of it, nothing that was accepted is lost, and what is removed can be written again at once.
+// TestQuota: eight writers on four mounts fill a directory. Each ends with EDQUOT, all together have no more than the
+// quota and almost all of it, nothing that was accepted is lost, and what is removed can be written again at once.
 func TestQuota(t *testing.T) {
 	c := start(t)
 	size := quotaSize(t)
@@ -90,7 +90,7 @@ func TestQuota(t *testing.T) {
 	}
 }
 
-// TestQuotaOfUser: a user has his limit wherever he makes files, sees it, and cannot change it.
+// TestQuotaOfUser: a user's quota applies in every directory. The user can see it, but not change it.
 func TestQuotaOfUser(t *testing.T) {
 	needTool(t, "setpriv")
 	c := start(t)
@@ -108,11 +108,12 @@ func TestQuotaOfUser(t *testing.T) {
 	c.sh(as + program + " quota list $M | grep -q 'user " + user + " *inodes *5 *- *5 *full'")
 	c.sh("! " + as + program + " quota set --user " + user + " --inodes 50 $M 2> $M/why; grep -q 'only root may' $M/why")
 	c.sh(program + " quota usage --sort inodes --top 2 $M | tail -1 | grep -q 'group " + user + " *5 '") // root has 6
-	c.sh("test $(" + as + program + " quota usage $M | wc -l) = 3")                                      // the head, the user and the group
+	// Three lines: the heading, the user and the group.
+	c.sh("test $(" + as + program + " quota usage $M | wc -l) = 3")
 	c.sh(as + "rm $M/a/1; " + as + "touch $M/b/6; ! " + as + "touch $M/b/7")
 }
 
-// TestGroupsOfTools: what a tool may do for somebody goes by his groups, too.
+// TestGroupsOfTools: a tool's permissions also depend on the caller's groups.
 func TestGroupsOfTools(t *testing.T) {
 	needTool(t, "setpriv")
 	c := start(t)

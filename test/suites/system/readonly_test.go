@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// mountReadOnly makes a directory read-only for those who open it from now on.
+// mountReadOnly makes a directory read-only for all opens from now on.
 func mountReadOnly(t *testing.T, dir string) {
 	t.Helper()
 	if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
@@ -26,8 +26,8 @@ func mountReadOnly(t *testing.T, dir string) {
 	}
 }
 
-// TestDrainOfReadOnlyDisk: the only copies are on a disk that has become read-only after a crash. With a * they are
-// read, written to and drained, to another chunkserver or to another disk.
+// TestDrainOfReadOnlyDisk: the only copies are on a disk that has become read-only after a crash. With the disk marked
+// by * in chunkd.dirs, they are read, written to and drained, to another chunkserver or to another disk.
 func TestDrainOfReadOnlyDisk(t *testing.T) {
 	for _, to := range []string{"chunkserver", "disk"} {
 		t.Run("to another "+to, func(t *testing.T) {
@@ -37,7 +37,8 @@ func TestDrainOfReadOnlyDisk(t *testing.T) {
 			var there []string
 			for files := 0; len(there) < 3; files++ {
 				c.sh(fmt.Sprintf(`seq 50000 > $M/f%d; sync $M/f%[1]d`, files))
-				out, _ := c.try("disk", "list", "--files", "--only-copy", s.addr+dying) // refused while it reports
+				// The command is refused while the chunkserver is still reporting its chunks.
+				out, _ := c.try("disk", "list", "--files", "--only-copy", s.addr+dying)
 				there = regexp.MustCompile(`/f\d+`).FindAllString(out, -1)
 			}
 			writer := exec.Command("dd", "of="+c.mnt+there[0], "oflag=append,sync", "conv=notrunc", "bs=1M")
@@ -49,7 +50,7 @@ func TestDrainOfReadOnlyDisk(t *testing.T) {
 			fmt.Fprintln(lines, "before")
 			c.sh(`until [ "$(tail -1 $M` + there[0] + `)" = before ]; do sleep 0.01; done; sync $M` + there[0])
 			s.process.Kill()
-			fmt.Fprintln(lines, "after") // its lease cannot end on that disk
+			fmt.Fprintln(lines, "after") // the writer's chunk lease cannot end on the read-only disk
 			mountReadOnly(t, dying)
 			if s.process = nil; to == "disk" {
 				dirs = []string{t.TempDir()}
@@ -64,7 +65,7 @@ func TestDrainOfReadOnlyDisk(t *testing.T) {
 			}
 			c.says("can be removed", "disk", "drain", "--wait", s.addr+dying)
 
-			s.stop() // it has all its copies again
+			s.stop() // after a restart the read-only disk has all its replicas again
 			s.start()
 			c.until(time.Minute, "it is empty again", func() bool {
 				st := c.status()

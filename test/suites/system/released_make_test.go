@@ -16,7 +16,7 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// TestMakeReleased makes the data of a released version, in some minutes.
+// TestMakeReleased stores a cluster of a released version as test data. It takes some minutes.
 func TestMakeReleased(t *testing.T) {
 	release := os.Getenv("VARVE_RELEASE")
 	if release == "" {
@@ -54,7 +54,7 @@ varve snapshot rewritten empty/snapshot; echo changed | dd of=empty/snapshot bs=
 		t.Log("nothing can be made without a master:", err)
 	}
 	c.killAll()
-	_ = open.Close() // whose mount is gone
+	_ = open.Close() // fails, since the mount is gone
 	_ = syscall.Unmount(c.mnt, unix.MNT_DETACH)
 	name := filepath.Join(releasedDir, release)
 	if err := os.MkdirAll(releasedDir, 0o755); err != nil {
@@ -80,7 +80,7 @@ varve snapshot rewritten empty/snapshot; echo changed | dd of=empty/snapshot bs=
 const removalGap = 2 * time.Minute
 
 // fillImageAndChangelog makes settings and removals that the master's image has, and the same again in the changelog
-// behind it. The chunks of the first settings are in the chunkserver's checkpoint, too.
+// after the image. The chunks of the first settings are in the chunkserver's checkpoint, too.
 func (c *cluster) fillImageAndChangelog(far *cluster) *releasedTrash {
 	trash := &releasedTrash{Trees: map[string][]string{}}
 	in := func(dir, script string) { c.tools("mkdir -p " + dir + "; cd " + dir + "\n" + script + "\nsync .") }
@@ -132,7 +132,7 @@ for copy in shared changed punched; do varve snapshot original $copy; done
 echo changed | dd of=changed bs=4096 seek=2 conv=notrunc,fsync status=none
 fallocate --punch-hole --offset 16384 --length 65536 punched; sync punched`
 
-// fillReleased makes some of everything that can be stored.
+// fillReleased is a script that creates an example of everything that a cluster can store.
 const fillReleased = `cd "$M"
 mkdir -p 'größe/日本語/عربي' deep/{a,b}/c empty "$(printf 'not\377UTF-8')"
 echo text > 'größe/日本語/файл.txt'

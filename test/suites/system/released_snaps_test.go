@@ -28,10 +28,10 @@ func TestReleasedSnaps(t *testing.T) {
 	}
 }
 
-// farSite is the directory, within that of a stored cluster, of the one from which its mirrors pull.
+// farSite is the subdirectory of a stored cluster that holds the second cluster, from which its mirrors pull.
 const farSite = "far"
 
-// farArgs give its store the segments and containers of a large disk.
+// farArgs start the second cluster, with the segments and containers of a large disk.
 var farArgs = []string{"--servers", "1", "--goal", "1", "--limit", "4GiB"}
 
 // inSnaps begins a script that works on the snapshots of the image or the changelog.
@@ -84,7 +84,7 @@ keyed client add next-$where --path /snaps/$where/tenant --read-limit 7MB/s --op
 rmdir tenant/limited; sync . *.credential
 `
 
-// checkTenant passes releases before 0.5.0 by.
+// checkTenant checks what fillTenant has made. It does nothing for releases before 0.5.0.
 const checkTenant = `
 [ -e tenant ] || exit 0
 keyed client list | grep next-$where | grep -E '4,?321'

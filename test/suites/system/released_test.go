@@ -101,7 +101,7 @@ func openReleased(t *testing.T, name string) *cluster {
 	return c
 }
 
-// tools is sh in the mount point, with the command varve.
+// tools runs a script in the mount point, with the command varve defined.
 func (c *cluster) tools(script string) string {
 	c.t.Helper()
 	return c.sh(fmt.Sprintf("varve() { %q \"$@\"; }\ncd \"$M\"\n%s", program, script))
@@ -116,7 +116,7 @@ func readText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// inTrash stands before what was removed.
+// inTrash separates the existing files from the removed ones in a release's listing.
 const inTrash = "\nin the trash:\n"
 
 // releasedArgs make a small cluster.
@@ -149,7 +149,7 @@ func compareListings(t *testing.T, want, got string) {
 	}
 }
 
-// listing has a line for each name in the mount, with all that stat, readlink, listxattr and read tell.
+// listing returns a line for each name in the mount, with the results of stat, readlink, listxattr and read.
 func (c *cluster) listing() string { return c.listingOf("") }
 
 // listingOf is listing for a name and what is below it.
@@ -177,7 +177,7 @@ func (c *cluster) describe(name string) string {
 	return fmt.Sprintf("%q %s\n", name, line)
 }
 
-// sums has the SHA-256 of large files by a much faster hash: all releases have the same sparse files.
+// sums caches the SHA-256 of large files, keyed by a much faster hash, since all releases have the same sparse files.
 var (
 	sums     = map[uint64][]byte{}
 	sumsSeed = maphash.MakeSeed()

@@ -12,8 +12,8 @@ import (
 )
 
 // The trash of a release has the same history three times: below trash/image all of it is in the master's image, below
-// trash/changelog all is in the changelog behind that, and below trash/across the early removals are in the one and
-// the late ones in the other. Each file has one line, "WHERE WHAT", by which the test finds it under any name.
+// trash/changelog all is in the changelog after the image, and below trash/across the early removals are in the image
+// and the late ones in the changelog. Each file has one line, "WHERE WHAT", by which the test finds it under any name.
 
 // fillTrash makes what is to be removed.
 const fillTrash = `put() { mkdir -p "$(dirname "$1")"; echo "${PWD##*/} $2" > "$1"; }
@@ -33,7 +33,7 @@ put old/sub/before before; put old/sub/after after; put old/sub/stays stays
 put brief/file brief; varve trashtime set 10m brief/file
 sync . $(find . -type f ! -name '* *')`
 
-// removeEarly is the first part of the history.
+// removeEarly is the script with the first removals for a release's trash.
 const removeEarly = `put() { echo "${PWD##*/} $2" > "$1"; sync "$1"; }
 rm versions/report.txt; put versions/report.txt version2
 put versions/new version3; mv versions/new versions/report.txt
@@ -42,7 +42,7 @@ rm -r remade/out; mkdir remade/out; put remade/out/second second; put remade/out
 rm -r twice/out; mkdir twice/out; put twice/out/second twice
 rm old/sub/before`
 
-// removeLate comes removalGap later.
+// removeLate is the script with the removals that follow removeEarly after removalGap.
 const removeLate = `rm -r tree
 rm versions/report.txt
 rm -r db
@@ -53,7 +53,7 @@ mv old new; rm new/sub/after`
 // trashSuffix ends the name of the file with a releasedTrash.
 const trashSuffix = ".trash.json"
 
-// releasedTrash is what the released version itself has shown.
+// releasedTrash is the trash as the released version itself has listed it.
 type releasedTrash struct {
 	Trees map[string][]string `json:"trees"` // the listing of trash/WHERE/tree before its removal
 	Files []removedFile       `json:"files"`
@@ -71,7 +71,7 @@ type removedFile struct {
 	Expires int64  `json:"expires"`
 }
 
-// removedFiles lists what is in the trash, but for directories.
+// removedFiles lists what is in the trash, except directories.
 func (c *cluster) removedFiles() []removedFile {
 	c.t.Helper()
 	var files []removedFile
@@ -87,7 +87,7 @@ func (c *cluster) removedFiles() []removedFile {
 	return files
 }
 
-// The ways to bring something back: restore PATH-IN-TRASH DESTINATION.
+// The ways to restore from the trash. Each defines the shell function restore PATH-IN-TRASH DESTINATION.
 const (
 	restoreByTool = `restore() { varve trash restore "$1"; }`
 	restoreByMove = `restore() { mkdir -p "$(dirname "$2")"; mv -T "$1" "$2"; }`

@@ -23,7 +23,8 @@ func (c *cluster) used() (sum uint64) {
 	return sum
 }
 
-// TestFirstWriteToSharedChunk writes 4 KiB to chunks that a snapshot shares, and to others, in turn: they take no more space. How long they take it only tells.
+// TestFirstWriteToSharedChunk writes 4 KiB in turn to chunks that a snapshot shares, and to others. The former must
+// take no more space. The times are only logged.
 func TestFirstWriteToSharedChunk(t *testing.T) {
 	chunks := seeds.Count(1, 3)
 	c := start(t)
@@ -45,7 +46,7 @@ func TestFirstWriteToSharedChunk(t *testing.T) {
 	all := uint64(2 * 2 * chunks * chunk.Size) // two files with two copies
 	c.until(time.Minute, "the chunkservers tell what they have", func() bool { return c.used() >= all })
 	var took [2][]time.Duration
-	share := func(round int) { // and end the leases on the other file
+	share := func(round int) { // also ends the leases on the other file
 		c.sh(fmt.Sprintf("%s snapshot $M/shared $M/copy%d; %[1]s snapshot $M/other $M/gone; %[1]s rmsnapshot $M/gone", program, round))
 	}
 	write := func(round int) {
@@ -74,7 +75,7 @@ func TestFirstWriteToSharedChunk(t *testing.T) {
 	if !latency.Enforced() {
 		return
 	}
-	took = [2][]time.Duration{} // the first ones have made connections
+	took = [2][]time.Duration{} // discard the first times, which include connecting
 	for round := range 10 {
 		share(round + 1)
 		write(round + 1)

@@ -15,7 +15,7 @@ import (
 )
 
 // TestReadEndsWhereAnotherMountHasCut: the kernel of a mount on which the file is open knows its old size, and reads
-// ahead behind the new end. No program gets a byte from there, or an error.
+// ahead beyond the new end. No program gets a byte from there, or an error.
 func TestReadEndsWhereAnotherMountHasCut(t *testing.T) {
 	c := start(t)
 	other := c.second()

@@ -52,14 +52,14 @@ func (s *site) faults(faults ...lan.Fault) {
 	}
 }
 
-// put writes and syncs files of 300 KB, which go down a chain, over those of the same names. There are so many that
-// each chunkserver gets some, and that 0.2.0's wait for each would outlast the script.
+// put writes and syncs 16 files of 300 KB, which is large enough for a chain, overwriting any of the same names. With
+// that many, each chunkserver gets some, and a wait for each file as in 0.2.0 would exceed the script's time limit.
 func (s *site) put(prefix string) {
 	s.t.Helper()
 	s.client.sh("cd /mnt/varve; for i in $(seq 16); do dd if=/mnt/data of=" + prefix + "$i bs=1M conv=fsync,notrunc status=none; done")
 }
 
-// begin makes the files "old".
+// begin creates the test data, and writes it to the files old1 to old16.
 func (s *site) begin() {
 	s.t.Helper()
 	s.client.sh("head -c 300000 /dev/urandom >/mnt/data")
@@ -75,7 +75,8 @@ func (s *site) check() {
 	s.client.sh("mkdir /mnt/again; " + program + " mount /mnt/again; for f in /mnt/again/*; do cmp $f /mnt/data; done; umount /mnt/again")
 }
 
-// named waits until the status has a problem of a kind with some words and a remedy, while all chunks have their copies.
+// named waits until the status has a problem of a kind with some words and a remedy, while all chunks have their
+// copies.
 func (s *site) named(kind string, words ...string) {
 	s.t.Helper()
 	s.master.status(fmt.Sprint(kind, words), func(st *wire.Status) bool {
@@ -85,7 +86,7 @@ func (s *site) named(kind string, words ...string) {
 	})
 }
 
-// well waits until the status names no problem, and sees that all works.
+// well waits until the status names no problem, and checks that reads and writes work.
 func (s *site) well() {
 	s.t.Helper()
 	s.master.status("no problem", func(st *wire.Status) bool { return len(st.Problems) == 0 })
@@ -179,7 +180,7 @@ func hungDisk(t *testing.T) {
 		 touch /mnt/stopped) >/dev/null 2>&1 &
 		until [ -e /mnt/round ]; do sleep .1; done`)
 	s.put("new")
-	s.named("disk-slow", "10.77.3.2:9422") // after a minute it would be a failed one
+	s.named("disk-slow", "10.77.3.2:9422") // after a minute the disk would count as failed
 	s.client.sh("touch /mnt/stop; until [ -e /mnt/stopped ]; do sleep .1; done; for f in /mnt/varve/*; do cmp $f /mnt/data; done")
 }
 

@@ -21,7 +21,7 @@ type siteHost struct {
 	work string // where the scripts of both sites begin
 }
 
-// sites are those of the manual.
+// sites are the two sites A and B of the manual's pages on mirrors.
 type sites struct{ a, b siteHost }
 
 func newSites(t *testing.T) sites {
@@ -47,7 +47,8 @@ func (s siteHost) boot() {
 	s.c.must(s.c.Mount(s.Host, "/mnt/"+s.Name))
 }
 
-// siteWords are for the scripts of sites. refused wants a command to fail with a text, and pg runs a script as postgres.
+// siteWords are for the scripts of sites. refused wants a command to fail with a text, and pg runs a script as
+// postgres.
 const siteWords = shellWords + `scp() { :; }; systemctl() { :; }
 refused() { local said; if said=$("${@:2}" 2>&1 >/dev/null) || [[ $said != *$1* ]]; then echo "not refused: $*: $said"; exit 1; fi; }
 pg() { (cd /; PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -1):$PATH PGDATA=$P/pg PGHOST=/run/pg \
@@ -78,7 +79,7 @@ func (s siteHost) service(log string) *process.Process {
 func (s siteHost) awaitMirror(what string, ok func(*wire.Mirror) bool) (m *wire.Mirror) {
 	s.t.Helper()
 	s.c.until(3*time.Minute, what, func() bool {
-		time.Sleep(200 * time.Millisecond) // each look costs a process
+		time.Sleep(200 * time.Millisecond) // each poll starts a process
 		m = new(wire.Mirror)
 		s.c.must(json.Unmarshal([]byte(s.run(`varve mirror status --json varve:/projects`)), m))
 		return ok(m)
@@ -108,7 +109,7 @@ func (s sites) follow(page, heading string) {
 	t.Logf("%s, in %v:\n%s", heading, time.Since(begin).Round(time.Millisecond), said)
 }
 
-// same has rsync compare B's directory with A's, or with one below that.
+// same has rsync compare site B's mirrored directory with site A's, or with its subdirectory atA.
 func (s sites) same(atA string) {
 	s.a.t.Helper()
 	s.a.run(`printf '[p]\npath = %s\nuid = 0\ngid = 0\nuse chroot = yes\nreverse lookup = no\n' $P > /etc/rsyncd.conf

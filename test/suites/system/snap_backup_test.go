@@ -23,7 +23,7 @@ func newBackupCase(t *testing.T, tools ...string) backupCase {
 	return c
 }
 
-// recipe is the block of the manual that has a word.
+// recipe returns the code block of the manual that contains word.
 func (c backupCase) recipe(word string) string {
 	page, err := os.ReadFile(testbed.Source + "/docs/operating/reading-snapshots.md")
 	c.must(err)
@@ -36,7 +36,7 @@ func (c backupCase) recipe(word string) string {
 	return ""
 }
 
-// backUp runs the recipe with a word on a new snapshot.
+// backUp takes a new snapshot, and runs the manual's code block that contains word.
 func (c backupCase) backUp(word string) string {
 	c.t.Helper()
 	frame := fmt.Sprintf("varve() { %s \"$@\"; }\n%s", program, c.recipe("snap create"))

@@ -62,7 +62,7 @@ func TestSnapCommands(t *testing.T) {
 		snap release . a; snap remove $T a b c; snap limit . default; says 'has no snapshots' list .; cd ..; rm -r p`)
 }
 
-// The commands for clones change nothing where read-only snapshots are meant, or are in the way.
+// The commands for clones change nothing if they are aimed at a read-only snapshot, or if one is in their way.
 func TestCloneCommandsBesideSnaps(t *testing.T) {
 	c, words := startForUsers(t)
 	c.sh(words + restoreWords + `mkdir -p p/sub monday; touch p/f

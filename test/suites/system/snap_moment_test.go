@@ -25,7 +25,7 @@ var snapReaders = os.Getenv("VARVE_SNAP_READERS") != ""
 // relay has mounts write numbered files in turn, each in a directory of its own. Few of them are synced.
 type relay struct {
 	tops []string
-	last atomic.Int64 // that is written
+	last atomic.Int64 // number of the last file written
 }
 
 func relayFile(top string, n int64) (path string, text []byte) {
@@ -50,12 +50,14 @@ func (r *relay) run(ctx context.Context) (err error) {
 			err = errors.Join(err, os.Remove(old))
 		}
 		err = errors.Join(err, f.Close())
-		time.Sleep(time.Duration(seeds.Count(15, 2)) * time.Millisecond) // it would need a processor for itself
+		// Without a pause the loop would take a whole processor.
+		time.Sleep(time.Duration(seeds.Count(15, 2)) * time.Millisecond)
 	}
 	return err
 }
 
-// checkRelay checks that a snapshot has the files of one moment, at which from..to was the last that was written.
+// checkRelay checks that a snapshot has the relay's files of one moment, when the last file written had a number
+// between from and to.
 func checkRelay(top string, from, to int64) error {
 	names, _ := filepath.Glob(top + "/turn?/*")
 	var last int64
@@ -115,7 +117,7 @@ func (p *postgres) transactions() int {
 	return n
 }
 
-// checkCopy starts from a copy of a directory, which must be consistent and have so many transactions at least.
+// checkCopy starts PostgreSQL on a copy of dir, which must be consistent and have at least committed transactions.
 func (p *postgres) checkCopy(dir string, committed int) {
 	p.run(`find $PGDATA -mindepth 1 -delete; cp -a ` + dir + `/. $PGDATA; rm $PGDATA/postmaster.pid; begin -F
 		pg_amcheck --install-missing --heapallindexed --parent-check postgres
@@ -127,8 +129,8 @@ func (p *postgres) checkCopy(dir string, committed int) {
 	p.run(`pg_ctl stop -t 600; pg_checksums --check`)
 }
 
-// snapsUnderFailovers takes snapshots of $M/s, named by their numbers, beside a relay, and checks that in each. The leader
-// is killed during every third. before precedes each one.
+// snapsUnderFailovers takes numbered snapshots of $M/s while a relay writes, and checks the relay's files in each. The
+// leader is killed during every third snapshot. before is called before each.
 func snapsUnderFailovers(c *cluster, count int, before func()) (snapDir string) {
 	c.sh(`mkdir -p $M/s/turn0 $M/s/turn1`)
 	r := &relay{tops: []string{c.mnt + "/s", c.second() + "/s"}}
@@ -149,7 +151,7 @@ func snapsUnderFailovers(c *cluster, count int, before func()) (snapDir string) 
 		var killer sync.WaitGroup
 		if i%3 == 1 {
 			killer.Go(func() {
-				time.Sleep(time.Duration(10+i*7%90) * time.Millisecond) // at various steps
+				time.Sleep(time.Duration(10+i*7%90) * time.Millisecond) // so that the kill hits various steps
 				_ = syscall.Kill(lead.Pid, syscall.SIGKILL)
 			})
 		}

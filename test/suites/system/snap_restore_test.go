@@ -11,7 +11,8 @@ import (
 	"github.com/varvefs/varve/test/rig/seeds"
 )
 
-// restoreWords has "equal A B", which compares all that a restore promises, and "says TEXT COMMAND...", which must fail.
+// restoreWords has "equal A B", which compares all that a restore promises, and "says TEXT COMMAND...", which must
+// fail.
 const restoreWords = `
 	describe() (
 		cd "$1"; find . -printf '%p %y %m %U:%G %T@ %s %b %l %n\n' | sort
@@ -65,7 +66,7 @@ func TestSnapRestore(t *testing.T) {
 		rm home/ann/{roots,secret}; says 'restored: 2' as 1001 $V snap restore home/ann h
 		is home/ann/roots '644 1001:1001'; test ! -e home/ann/secret`)
 
-	// A merge brings a real .snapshot, with a forgery.
+	// Merging a clone creates a real directory .snapshot with a forged file. A restore must not use it.
 	c.sh(words + `$V snap remove . all; mkdir -p q forged/q/.snapshot/s; echo old > q/f; $V snap create q s
 		echo new | tee q/f forged/q/.snapshot/s/f; $V snapshot --replace forged/q .; $V flags set immutable q/.snapshot
 		says hides $V snap restore q s; $V flags clear immutable q/.snapshot; mv q/.snapshot q/real
@@ -111,7 +112,8 @@ func TestSnapRestoreAtRandom(t *testing.T) {
 	}
 }
 
-// The lost history removes a snapshot, and then changes its files in place.
+// The master returns to a backup. In the history that is lost, snapshots were removed and their files then changed in
+// place, so the snapshots must report missing chunks.
 func TestSnapInARestoredBackup(t *testing.T) {
 	c, words := startForUsers(t)
 	words += restoreWords + "C='--config " + c.Config() + "'\n"

@@ -14,7 +14,8 @@ func startForUsers(t *testing.T) (*cluster, string) {
 	`
 }
 
-// TestSnapshotRights: a merge stops at a closed directory, and root in a container gets no more than he could make.
+// TestSnapshotRights: a merge stops at a directory that the user may not enter, and root in a container gets nothing
+// that it could not create itself.
 func TestSnapshotRights(t *testing.T) {
 	c, words := startForUsers(t)
 	c.sh(words + `mkdir -m 1777 scratch mine
@@ -29,7 +30,8 @@ func TestSnapshotRights(t *testing.T) {
 		$V snapshot dev whole; test -c whole/null; fails rm whole/f`)
 }
 
-// TestSnapshotRollback: the way back restores attributes, needs no room for what stays, and no right above its destination.
+// TestSnapshotRollback: copying a clone back with --replace restores attributes. It needs no quota for unchanged files,
+// and no permission above its destination.
 func TestSnapshotRollback(t *testing.T) {
 	c, words := startForUsers(t)
 	c.sh(words + `mkdir -p h/p/d backup; echo x > h/p/f; chown -R 1001:3000 h/p; head -c 6M /dev/urandom > h/p/big

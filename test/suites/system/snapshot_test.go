@@ -104,7 +104,7 @@ type sharer struct {
 	seed   uint64
 	rng    *rand.Rand
 	mounts []string
-	files  map[string][]byte // by path below the mounts, from their origin on
+	files  map[string][]byte // contents from origin on, by path below the mounts
 	trees  []string
 	made   int
 }
@@ -268,7 +268,7 @@ func testSnapshotFailover(t *testing.T, seed uint64) {
 		lead := c.awaitWhole()
 		name := fmt.Sprintf("copy%d", round)
 		p := c.background("snapshot", program, "snapshot", filepath.Join(c.mnt, "s"), filepath.Join(c.mnt, name))
-		time.Sleep(time.Duration(rng.IntN(150)) * time.Millisecond) // the moment of death is the point of the test
+		time.Sleep(time.Duration(rng.IntN(150)) * time.Millisecond) // kill at a random moment
 		if err := syscall.Kill(lead.Pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}

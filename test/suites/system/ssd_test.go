@@ -23,7 +23,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// TestSSDLostInACrash: of two copies only those that were being written are made again. A file with one is named.
+// TestSSDLostInACrash: only the replicas that were being written are copied again. A file that had no other replica is
+// reported.
 func TestSSDLostInACrash(t *testing.T) {
 	c := newCluster(t, "--servers", "2", "--goal", "2", "--limit", "256MiB")
 	c.UseSSDs()
@@ -82,7 +83,7 @@ func TestSSDLostInACrash(t *testing.T) {
 	}
 }
 
-// TestRepairAfterLostWrites: the mount has given up a write that nobody has synced. Reads work at once, and fsync reports it.
+// TestRepairAfterLostWrites: the mount has given up an unsynced write. Reads work at once, and fsync reports the loss.
 func TestRepairAfterLostWrites(t *testing.T) {
 	c := newCluster(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
 	c.UseSSDs()
@@ -141,12 +142,12 @@ func replicatedBytes(addr string) (n int) {
 type powerCut struct {
 	*cluster
 	servers []testbed.Server
-	synced  map[string][]byte // by name: what the files that were open must begin with
+	synced  map[string][]byte // by name: the bytes with which each open file must begin
 	where   map[string]string // by name: their chunkservers, as 'varve fileinfo' has printed them
 	addrs   map[string]string // of the chunkservers, by name
 }
 
-// newSSDCluster starts two chunkservers with a file "old" that no log has anything of.
+// newSSDCluster starts two chunkservers with SSDs, and writes a file "old" of which nothing is left in their logs.
 func newSSDCluster(t *testing.T, goal string) *cluster {
 	t.Helper()
 	c := newCluster(t, "--servers", "2", "--goal", goal, "--limit", "256MiB")
@@ -210,7 +211,7 @@ func (c *cluster) takeSSD(server string) string {
 	return away
 }
 
-// awaitWaiting waits until so many disks wait for their logs.
+// awaitWaiting waits until the given number of disks wait for their write-ahead logs.
 func (c *cluster) awaitWaiting(disks int) {
 	c.t.Helper()
 	c.until(time.Minute, fmt.Sprint(disks, " disks wait for their logs"), func() bool {
@@ -254,7 +255,7 @@ func (p *powerCut) mountAnew() {
 	p.t.Cleanup(func() { p.must(p.Unmount(p.mnt)) })
 }
 
-// wantWhole checks that all files but some have what was synced, and that no file is named as missing.
+// wantWhole checks that all files except those in but have their synced data, and that no file is reported as missing.
 func (p *powerCut) wantWhole(but ...string) {
 	p.t.Helper()
 	for name, want := range p.synced {
@@ -285,7 +286,7 @@ func (p *powerCut) discardAndRepair(disks int, files []string, whenServing func(
 	p.mountAnew()
 	for _, name := range files {
 		path, began := filepath.Join(p.mnt, name), time.Now()
-		// A reader that does not know of the loss waits twice that.
+		// A reader that did not know of the loss would wait for twice layout.GoneFor.
 		if _, err := os.ReadFile(path); !errors.Is(err, syscall.EIO) || time.Since(began) > min(latency.Bound(time.Second), layout.GoneFor) {
 			p.t.Errorf("reading %s: %v after %v, want EIO at once", name, err, time.Since(began))
 		}
@@ -352,7 +353,8 @@ func TestHardDiskMovedAfterAPowerCut(t *testing.T) {
 
 var replayedEntries = regexp.MustCompile(`msg="write-ahead log replayed".* entries=[1-9]`)
 
-// TestLogsOfRelease6: this version replays what 0.6.0 has only in its logs, and 0.6.0 opens the disks after a clean stop.
+// TestLogsOfRelease6: this version replays what 0.6.0 has only in its logs, and 0.6.0 opens the disks after a clean
+// stop.
 func TestLogsOfRelease6(t *testing.T) {
 	_, released := testbed.Released(t, "0.6.0")
 	for _, kind := range []string{"directory", "device"} {

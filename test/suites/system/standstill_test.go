@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestStalledLeader holds up the loop of one master, and then that of the other. Their logs take nothing all along.
+// TestStalledLeader stalls the loop of one master, and then that of the other. Their log output is blocked all along.
 func TestStalledLeader(t *testing.T) {
 	a, b, c := machines(t)
 	const voters, vip = "1=10.77.2.1:9419,2=10.77.2.2:9419,3=10.77.2.3:9419", "10.77.2.10"
@@ -80,7 +80,7 @@ func TestStalledLeader(t *testing.T) {
 	}
 }
 
-// fullPipe is a log that takes no more.
+// fullPipe returns a pipe that is full, so that logging to it blocks.
 func fullPipe(t *testing.T) *os.File {
 	r, w, err := os.Pipe()
 	if err != nil {

@@ -31,7 +31,7 @@ func TestOperator(t *testing.T) {
 		}
 	}
 
-	// A goal that the servers cannot meet is no secret.
+	// The status reports a goal that the chunkservers cannot meet.
 	c.varve("goal", "set", "2", c.mnt)
 	c.sh(`head -c 100000 /dev/urandom > $M/x && sync $M/x`)
 	var out string
@@ -44,7 +44,7 @@ func TestOperator(t *testing.T) {
 		t.Error("the problem has no remedy")
 	}
 
-	// Without a majority the status is shown, and is a failure.
+	// Without a majority of the voters, 'varve status' prints the status and fails.
 	for _, m := range c.status().Masters {
 		if m.Role != "leader" && m.Pid > 0 {
 			if err := syscall.Kill(m.Pid, syscall.SIGSTOP); err != nil {

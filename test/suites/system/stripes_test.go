@@ -23,8 +23,8 @@ import (
 // fullSize is set by "make stripes".
 var fullSize = os.Getenv("VARVE_STRIPES") != ""
 
-// wide is a cluster of six chunkservers, five of which can be destroyed, with the class cold for $M/cold. Files have
-// twins on the local disk.
+// wide is a cluster of six chunkservers, five of which can be destroyed, with the class cold for $M/cold. Each file has
+// a reference copy on the local disk.
 type wide struct {
 	*cluster
 	own   []*ownChunkd // oldest first
@@ -83,7 +83,7 @@ func (w *wide) forget() {
 	}
 }
 
-// await waits until the counts are as wanted.
+// await waits until holds accepts the counts of chunks and stripes.
 func (w *wide) await(what string, holds func(*wire.ChunkStatus, *wire.StripeStatus) bool) {
 	w.t.Helper()
 	began := time.Now()
@@ -104,7 +104,7 @@ func (w *wide) awaitWhole() {
 	})
 }
 
-// random writes a file and its twin.
+// random writes the same random bytes to a file and to its local reference copy.
 func (w *wide) random(name string, size int64) {
 	w.t.Helper()
 	twin, err := os.Create(filepath.Join(w.twins, name))
@@ -114,7 +114,7 @@ func (w *wide) random(name string, size int64) {
 	w.sh(fmt.Sprintf(`dd if=%s/%s of=$M/cold/%[2]s bs=1M conv=fsync status=none`, w.twins, name))
 }
 
-// overwrite writes and punches at random places of a file and of its twin.
+// overwrite writes and punches holes at random offsets, in a file and in its local reference copy.
 func (w *wide) overwrite(name string, times int) {
 	w.t.Helper()
 	for _, dir := range []string{w.twins, w.mnt + "/cold"} {
@@ -130,7 +130,7 @@ func (w *wide) overwrite(name string, times int) {
 				w.must(syscall.Fallocate(int(f.Fd()), 3, off, int64(n))) // punch, and keep the size
 				continue
 			}
-			_, _ = source.Read(p[:n]) // it never fails
+			_, _ = source.Read(p[:n]) // Read never fails
 			_, err := f.WriteAt(p[:n], off)
 			w.must(err)
 		}
@@ -158,7 +158,7 @@ func TestErasureCoding(t *testing.T) {
 	})
 	t.Logf("it takes %.4f times its length", float64(w.used())/float64(size))
 	w.sh(fmt.Sprintf(`cp -rL "$(go env GOROOT)/src/%s" %s/tree; cp -r %[2]s/tree $M/cold/; sync -f $M/cold/large`, tree, w.twins))
-	w.overwrite("large", writes) // it is being folded when the servers go
+	w.overwrite("large", writes) // so its overlay is being folded when the servers are destroyed
 
 	w.destroy(2)
 	w.compare()
@@ -177,7 +177,7 @@ func TestErasureCoding(t *testing.T) {
 	w.readWhatIsLeft(filepath.Join(w.second(), "cold", "large"), filepath.Join(w.twins, "large"))
 }
 
-// readWhatIsLeft wants EIO or the right bytes, and EIO at least once.
+// readWhatIsLeft checks that each read of a file gives EIO or the right bytes, and that at least one gives EIO.
 func (w *wide) readWhatIsLeft(name, twin string) {
 	var f *os.File
 	var err error
@@ -210,7 +210,7 @@ func (w *wide) readWhatIsLeft(name, twin string) {
 	}
 }
 
-// Two chunkservers go while copies become stripes, and two more while these become copies again.
+// Two chunkservers are lost while replicas are converted to stripes, and two more during the conversion back.
 func TestErasureCodingConverts(t *testing.T) {
 	if !fullSize {
 		t.Skip("make stripes runs it")
@@ -254,7 +254,7 @@ func (w *wide) spoil(data []byte, off int) {
 	}
 }
 
-// Bad blocks cost nothing as long as no more than m lie side by side, however many parts have some.
+// Bad blocks lose no data as long as at most m parts are bad at the same offset, however many parts have some.
 func TestErasureCodingWithBadBlocks(t *testing.T) {
 	const unit, block = 64 << 10, 4 << 10
 	w := startWide(t)
@@ -296,7 +296,8 @@ func TestErasureCodingWithBadBlocks(t *testing.T) {
 	}
 }
 
-// A lost part counts as data, also where it has holes. When it is rebuilt between two seeks, these must still agree.
+// A lost part counts as data, also where it has holes. If the part is rebuilt between SEEK_DATA and SEEK_HOLE, their
+// results must still agree.
 func TestErasureCodingBetweenSeeks(t *testing.T) {
 	const files, hole, size = 8, 1 << 20, 4 << 20
 	w := startWide(t)
@@ -323,7 +324,8 @@ func TestErasureCodingBetweenSeeks(t *testing.T) {
 		w.until(time.Minute, "the mount knows the new parts", func() bool {
 			again, err := os.Open(f.Name())
 			w.must(err)
-			_, err = again.ReadAt(make([]byte, hole), hole) // a degraded read has the mount ask for the parts again
+			// A degraded read makes the mount ask for the locations of the parts again.
+			_, err = again.ReadAt(make([]byte, hole), hole)
 			w.must(errors.Join(err, unix.Fadvise(int(again.Fd()), 0, 0, unix.FADV_DONTNEED)))
 			at, err := again.Seek(hole, unix.SEEK_DATA)
 			w.must(errors.Join(err, again.Close()))
@@ -335,7 +337,7 @@ func TestErasureCodingBetweenSeeks(t *testing.T) {
 	}
 }
 
-// PostgreSQL runs with checksums while two chunkservers go, and two more after the rebuild.
+// PostgreSQL runs with checksums while two chunkservers are lost, and two more after the rebuild.
 func TestErasureCodingUnderPostgreSQL(t *testing.T) {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_amcheck")
 	if !fullSize {
@@ -387,7 +389,7 @@ func TestErasureCodingUnderPostgreSQL(t *testing.T) {
 	}
 }
 
-// A mount of 0.2.0 that comes after the stripes gets errors, never zeros, and changes nothing.
+// A mount of 0.2.0 that connects when there are already stripes gets errors, never zeros, and changes nothing.
 func TestErasureCodingWithReleasedMount(t *testing.T) {
 	if !fullSize {
 		t.Skip("it builds a release; make stripes runs it")

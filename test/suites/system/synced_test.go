@@ -15,22 +15,22 @@ import (
 	"github.com/varvefs/varve/test/rig/seeds"
 )
 
-// journal is a file that is changed as databases do it: a block, its length or its time of writing at
-// a time, each followed by fsync. One goroutine at a time owns it.
+// journal is a file that is changed as by a database: one block, its length or its mtime at a time, each followed by
+// fsync. One goroutine at a time owns it.
 type journal struct {
 	path string
 	rng  *rand.Rand
 	gen  int
 
 	synced content // what fsync has acknowledged last
-	next   content // what it is to become
-	begun  int64   // when that began, ns since 1970
+	next   content // the content after the change in progress
+	begun  int64   // when that change began, in Unix nanoseconds
 }
 
-// content is what must be true of a journal.
+// content is the expected state of a journal file.
 type content struct {
 	mtime int64 // 0: the moment of the change
-	gens  []int // of its blocks
+	gens  []int // the generation of each block
 }
 
 func (j *journal) run() error {
@@ -116,14 +116,14 @@ func (j *journal) check() error {
 			j.synced = j.next
 		}
 		j.synced.mtime = mtime
-		j.next = j.synced // what was seen stays
+		j.next = j.synced // the state that was observed must persist
 		return nil
 	}
 	return fmt.Errorf("time %d, %d was synced, and %d is that of a change from %d on; it is not what was synced: %v; nor what it was becoming: %v",
 		mtime, j.synced.mtime, j.next.mtime, j.begun, before, after)
 }
 
-// differs says what is wrong with a file's bytes.
+// differs returns an error if a file's bytes do not match c.
 func (c *content) differs(path string, data []byte) error {
 	if len(data) != len(c.gens)*blockSize {
 		return fmt.Errorf("%d bytes, not %d", len(data), len(c.gens)*blockSize)
@@ -148,8 +148,8 @@ func generationOf(path string, i int, data []byte) int {
 	return 0
 }
 
-// TestKillSynced kills every process while files are synced after each change: size, time of writing and
-// bytes of each are those that were acknowledged last. VARVE_ROUNDS sets the number of rounds.
+// TestKillSynced kills every process while files are synced after each change: size, mtime and bytes of each are those
+// that were acknowledged last. VARVE_ROUNDS sets the number of rounds.
 func TestKillSynced(t *testing.T) { seeds.Run(t, testKillSynced) }
 
 func testKillSynced(t *testing.T, seed uint64) {
@@ -164,7 +164,7 @@ func testKillSynced(t *testing.T, seed uint64) {
 		for _, j := range files {
 			wg.Go(func() { _ = j.run() }) // until the daemons are dead
 		}
-		time.Sleep(time.Duration(200+rng.IntN(1500)) * time.Millisecond) // the moment of death is the point of the test
+		time.Sleep(time.Duration(200+rng.IntN(1500)) * time.Millisecond) // kill at a random moment
 		c.killAll()
 		wg.Wait()
 		c.up()

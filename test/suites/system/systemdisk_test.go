@@ -20,7 +20,8 @@ import (
 func mountWith(c *cluster, args ...string) *takeover {
 	m := &takeover{cluster: c, dir: filepath.Join(c.t.TempDir(), "replaced")}
 	m.must(m.Mount(nil, m.dir, args...))
-	m.t.Cleanup(func() { _ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH) }) // the test may have
+	// The test may have unmounted already.
+	m.t.Cleanup(func() { _ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH) })
 	return m
 }
 
@@ -38,7 +39,7 @@ func (c *takeover) makeFiles(dir string) {
 	}
 }
 
-// diskFault is a script that makes the file system on $1 sick, and one that heals it, if that can be done.
+// diskFault has a script that breaks the file system on $1, and one that repairs it, if that is possible.
 type diskFault struct {
 	mkfs, size, begin, end string
 	mayPass                bool // small writes may still succeed
@@ -64,8 +65,8 @@ var diskFaults = map[string]diskFault{
 	},
 }
 
-// TestSickSystemDisk: whatever happens to the disk of mount.state, a mount goes on, can be reloaded, survives a crash
-// and can be made. It warns once, and uses the disk again when that works.
+// TestSickSystemDisk: whatever happens to the disk of mount.state, a mount keeps working, can be reloaded and survives
+// a crash, and a new mount can start. The mount warns once, and uses the disk again when that works.
 func TestSickSystemDisk(t *testing.T) {
 	needTool(t, "mkfs.ext4", "mkfs.btrfs", "fsfreeze", "findmnt", "unshare")
 	var wg sync.WaitGroup
@@ -110,7 +111,7 @@ func (f diskFault) test(t *testing.T) {
 	m.makeFiles("reloaded")
 	m.crash()
 	m.makeFiles("crashed")
-	late := mountWith(c, "--state", disk+"/state") // it has the same log
+	late := mountWith(c, "--state", disk+"/state") // shares the log file of the first mount
 	late.makeFiles("late")
 	if f.end != "" {
 		c.must(sh(f.end))
@@ -142,7 +143,7 @@ func TestReloadBesideScanner(t *testing.T) {
 			case <-stop:
 				return
 			default:
-				_ = exec.Command("cat", m.dir+"/d/0").Run() // the reads below tell
+				_ = exec.Command("cat", m.dir+"/d/0").Run() // the reads below check the result
 			}
 		}
 	}()
@@ -151,7 +152,8 @@ func TestReloadBesideScanner(t *testing.T) {
 	c.must(exec.Command("cat", m.dir+"/d/1").Run())
 }
 
-// scan reads each file that is opened on some mounts before it allows that, with one thread.
+// scan imitates an on-access scanner with one thread: it reads each file that is opened on the given mounts before it
+// allows the open.
 func scan(t *testing.T, dirs ...string) (stop func()) {
 	fd, err := unix.FanotifyInit(unix.FAN_CLASS_CONTENT|unix.FAN_CLOEXEC|unix.FAN_NONBLOCK, unix.O_RDONLY|unix.O_CLOEXEC)
 	if err != nil {
@@ -178,7 +180,8 @@ func scan(t *testing.T, dirs ...string) (stop func()) {
 	return func() { _ = events.Close() }
 }
 
-// TestReloadBackAndForth: 0.6.0 keeps its intent log in the file alone. Either program finds the other's.
+// TestReloadBackAndForth: 0.6.0 keeps its intent log in the file alone. Each version must find the intent log of the
+// other.
 func TestReloadBackAndForth(t *testing.T) {
 	_, old := testbed.Released(t, "0.6.0")
 	c := newTakeover(t)

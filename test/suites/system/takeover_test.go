@@ -20,16 +20,16 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// takeover has a mount whose worker is replaced. The cluster's own mount is the other one.
+// takeover is a test with a mount whose worker is replaced. The cluster's own mount serves as the second mount.
 type takeover struct {
 	*cluster
 	dir      string
-	released bool // the first worker is of a release
+	released bool // the first worker runs a released version
 }
 
 func newTakeover(t *testing.T) *takeover { return newTakeoverFrom(t, program) }
 
-// newTakeoverFrom mounts with another program.
+// newTakeoverFrom returns a takeover whose first worker runs the program first.
 func newTakeoverFrom(t *testing.T, first string) *takeover {
 	c := &takeover{start(t), filepath.Join(t.TempDir(), "replaced"), first != program}
 	c.Program = first
@@ -43,7 +43,8 @@ func newTakeoverFrom(t *testing.T, first string) *takeover {
 	return c
 }
 
-// bothWays runs a test for a reload, also from the last release (in a soak: from each that has one), and for a crash.
+// bothWays runs a test with a reload and with a crash of the worker. It also tests a reload from the last release, and
+// in a soak from each release that can reload.
 func bothWays(t *testing.T, test func(c *takeover, replace func(), crashes bool)) {
 	t.Run("reload", func(t *testing.T) { c := newTakeover(t); test(c, c.reload, false) })
 	t.Run("crash", func(t *testing.T) { c := newTakeover(t); test(c, c.crash, true) })
@@ -100,7 +101,7 @@ func (c *takeover) wantText(f *os.File, want string) {
 	}
 }
 
-// blocked returns when a call waits for a mount.
+// blocked starts call in the background, and returns once the call waits for a mount.
 func (c *takeover) blocked(call func() error) <-chan error {
 	thread, done := make(chan int), make(chan error, 1)
 	go func() {
@@ -214,7 +215,7 @@ func TestCrashDuringReads(t *testing.T) {
 	c.must(errors.Join(<-reads[0], <-reads[1]))
 }
 
-// TestCrashWithCallsUnderWay has them wait for a master that stands still.
+// TestCrashWithCallsUnderWay crashes the worker while calls wait for a stopped master.
 func TestCrashWithCallsUnderWay(t *testing.T) {
 	c := newTakeover(t)
 	c.must(errors.Join(os.WriteFile(c.mnt+"/log", nil, 0o644), os.MkdirAll(c.mnt+"/d/unseen", 0o755)))
@@ -226,7 +227,7 @@ func TestCrashWithCallsUnderWay(t *testing.T) {
 	c.must(err)
 	ready, err := victim.StdoutPipe()
 	c.must(errors.Join(err, victim.Start()))
-	_, err = ready.Read(make([]byte, 1)) // it has closed its copies of the files
+	_, err = ready.Read(make([]byte, 1)) // by now the child has closed its copies of the files
 	c.must(err)
 
 	masters := c.stop("master")
@@ -240,7 +241,7 @@ func TestCrashWithCallsUnderWay(t *testing.T) {
 	c.awaitRequest(victim.Process.Pid)
 	c.crash()
 	c.must(victim.Process.Kill())
-	_ = victim.Wait() // it returns without a master
+	_ = victim.Wait() // the killed process ends without a master
 	for _, pid := range masters {
 		c.must(unix.Kill(pid, unix.SIGCONT))
 	}
@@ -251,7 +252,7 @@ func TestCrashWithCallsUnderWay(t *testing.T) {
 	}
 	c.until(time.Minute, "the log names the file", func() bool { return c.logged(dirty.Name()) > 0 })
 	c.wantText(c.open(dirty.Name(), 0), "kept")
-	if err := <-appended; err == nil { // the first worker had not begun it
+	if err := <-appended; err == nil { // the first worker had not begun the append
 		c.wantText(c.open(c.mnt+"/log", 0), "x")
 	} else if c.wantText(c.open(c.mnt+"/log", 0), ""); !errors.Is(err, unix.EIO) {
 		t.Errorf("the append: %v", err)
@@ -308,7 +309,7 @@ func appendAndFind(name, record string, mayEndEarly func() bool) error {
 		case n == 1, n == 0 && (err != nil || readErr != nil):
 			return errors.Join(err, readErr)
 		case n > 1 || !excused:
-			again, _ := os.ReadFile(name) // tells a short read from a lost append
+			again, _ := os.ReadFile(name) // distinguishes a short read from a lost append
 			return fmt.Errorf("%s has %s %d times in %d bytes; a second read finds it at %d of %d",
 				name, record, n, len(text), bytes.Index(again, []byte(record)), len(again))
 		}

@@ -14,11 +14,11 @@ import (
 	"github.com/varvefs/varve/test/rig/testbed"
 )
 
-// beside runs a tool where everything but the path speaks for this cluster: as on a host whose
-// configuration is of one cluster and that has another one mounted.
+// beside runs a tool that is configured for this cluster, as on a host that may have another cluster mounted on the
+// path in args.
 func (c *cluster) beside(program string, args ...string) (string, error) {
 	cmd := exec.CommandContext(c.t.Context(), program, args...)
-	cmd.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+c.t.TempDir(), // no notes of running clusters
+	cmd.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+c.t.TempDir(), // hides the running clusters of 'varve up'
 		"VARVE_CLUSTER_MASTERS="+c.status().Masters[0].Addr, "VARVE_CLUSTER_KEY_FILE="+filepath.Join(c.Dir, "cluster.key"))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -66,7 +66,8 @@ func TestToolsBesideAnotherCluster(t *testing.T) {
 	}
 }
 
-// TestToolsOnOlderMount: a mount that does not answer tools yet is served by its master, and only by that.
+// TestToolsOnOlderMount: for an older mount that does not answer tools, a tool asks the configured master, but only if
+// the mount belongs to that cluster.
 func TestToolsOnOlderMount(t *testing.T) {
 	a, b := start(t, "--servers", "1", "--goal", "1"), start(t, "--servers", "1", "--goal", "1")
 	older := buildDeaf(t)
@@ -125,7 +126,7 @@ func buildDeaf(t *testing.T) string {
 // no configuration, no key, no /proc.
 func TestToolsInContainer(t *testing.T) {
 	c := start(t, "--servers", "1", "--goal", "1")
-	root, err := os.MkdirTemp("", "varve-root-") // t.TempDir is only for root to enter
+	root, err := os.MkdirTemp("", "varve-root-") // only root may enter t.TempDir
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +160,7 @@ func TestToolsInContainer(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
-	if out, err := run("goal", "set", "2", "mine"); err != nil { // which he may not even read
+	if out, err := run("goal", "set", "2", "mine"); err != nil { // a file that the user may not even read
 		t.Errorf("his own file: %v\n%s", err, out)
 	}
 	if out, err := run("goal", "set", "2", "roots"); err == nil || !strings.Contains(out, "not permitted") {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestLoadOfLargeMap: the master reads the map beside its loop, and answers when it is in force.
+// TestLoadOfLargeMap: the master parses a large topology map outside its loop, and answers once the map is in force.
 func TestLoadOfLargeMap(t *testing.T) {
 	c := start(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
 	file := filepath.Join(t.TempDir(), "mfstopology.cfg")

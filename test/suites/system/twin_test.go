@@ -26,7 +26,7 @@ import (
 )
 
 // TestToolsAgainstCommands builds each random tree twice. A user runs a tool on one, and the ordinary commands on the
-// other. What they are refused the tool must be refused, and it must change nothing that they could not.
+// other. The tool must be refused whatever the commands are refused, and must change nothing that they could not.
 //
 // Every third tree is for the trash. VARVE_SEEDS=FROM-TO chooses the trees, VARVE_PROGRAM another binary.
 func TestToolsAgainstCommands(t *testing.T) {
@@ -83,7 +83,7 @@ func TestCloneInheritsGroups(t *testing.T) {
 	}
 }
 
-// twinGround is a cluster with a directory for each of the twins, and a mount of each of those.
+// twinGround is a cluster with a directory and a mount for each of the two trees that are compared.
 type twinGround struct {
 	c      *cluster
 	direct *client.Client
@@ -123,15 +123,15 @@ func (c *cluster) openToUsers() {
 	c.must(os.Chmod(filepath.Dir(filepath.Dir(c.mnt)), 0o711))
 }
 
-// trial is what happens to one pair of trees.
+// trial is one run of tools on a tree, and of the equivalent ordinary commands on its twin.
 type trial struct {
 	t              *testing.T
 	ground         *twinGround
 	rng            *rand.Rand
 	tool, commands *twin
 	user           uint32
-	before         listing  // of the tool's tree
-	used           []uint64 // of its quotas, as of before
+	before         listing  // the tool's tree before the current tool
+	used           []uint64 // the use of that tree's quotas before the current tool
 	story          []string
 }
 
@@ -180,7 +180,7 @@ func (x *trial) play() {
 	}
 }
 
-// alike prepares a move, and says whether the trees are still alike.
+// alike draws the user for the next tool and notes the state before it. It reports whether both trees are still alike.
 func (x *trial) alike() bool {
 	x.user = oneOf[uint32](x.rng, ann, ann, ann, ann, bob, eve, superuser)
 	x.note()
@@ -189,7 +189,7 @@ func (x *trial) alike() bool {
 	})
 }
 
-// note keeps what a move is compared with.
+// note saves the tool's tree and the use of its quotas, to compare them after the next tool.
 func (x *trial) note() {
 	x.before, x.used = x.tool.list(), nil
 	for _, q := range x.tool.quotas {
@@ -197,7 +197,8 @@ func (x *trial) note() {
 	}
 }
 
-// fail reports a fault, the first with all that led to it. The trial goes on, so that one fault hides no other.
+// fail reports a failure, the first one with all steps that led to it. The trial goes on, so that one failure hides no
+// other.
 func (x *trial) fail(format string, args ...any) {
 	x.t.Helper()
 	first := !x.t.Failed()
@@ -226,7 +227,7 @@ func (x *trial) pick(dir string, kinds ...inode.Kind) string {
 	return ""
 }
 
-// keptQuotas checks that no use has grown above its limit. Root may give away what he likes.
+// keptQuotas checks that no quota's use has grown above its limit. Root may exceed the quotas of users and groups.
 func (x *trial) keptQuotas() {
 	for i, q := range x.tool.quotas {
 		if x.user == superuser && q.of.Kind != "" {
@@ -266,7 +267,7 @@ func (x *trial) changedNoMore() (got, plain listing) {
 		imitated := x.commands.list()
 		for _, p := range differ {
 			can := imitated[p]
-			// noowner shows cp other owners, and it sets those for good.
+			// Under noowner cp sees other owners than the real ones, and sets those permanently.
 			if e := got[p]; x.before.has(inode.NoOwner) && x.ownersLeftAlone(p, e) {
 				can.uid, can.gid = e.uid, e.gid
 			}
@@ -278,7 +279,8 @@ func (x *trial) changedNoMore() (got, plain listing) {
 	return got, plain
 }
 
-// ownersLeftAlone tells whether a path has the owners that it had, or is new and has those that a setgid directory gives.
+// ownersLeftAlone reports whether a path has the owners that it had, or is new and has those that a setgid directory
+// gives.
 func (x *trial) ownersLeftAlone(p string, e entry) bool {
 	if was := x.before[p]; e.ino == was.ino {
 		return e.uid == was.uid && e.gid == was.gid
@@ -294,7 +296,7 @@ func (x *trial) ownersLeftAlone(p string, e entry) bool {
 // set the times of another's directory, does not concern the tool.
 var cpRefused = regexp.MustCompile(`cannot (open|access|stat|create)`)
 
-// snapshot is 'varve snapshot' against cp -a.
+// snapshot compares 'varve snapshot' with cp -a.
 func (x *trial) snapshot() {
 	from, to := "s", "d"
 	if x.rng.IntN(3) == 0 {
@@ -305,7 +307,7 @@ func (x *trial) snapshot() {
 	if x.rng.IntN(3) == 0 {
 		dst = filepath.Join(cmp.Or(x.pick(oneOf(x.rng, "e", to), inode.Dir), "e"), filepath.Base(src))
 	}
-	if x.before[src].kind == 0 || x.before[dst].kind == inode.Symlink { // the tool follows that
+	if x.before[src].kind == 0 || x.before[dst].kind == inode.Symlink { // the tool would follow a symbolic link
 		return
 	}
 	src, dst = x.obstruct(src, dst)
@@ -331,7 +333,7 @@ func (x *trial) snapshot() {
 		x.fail("succeeded where cp was refused")
 	case !copied.ok || !opens || !replace && x.before[dst].kind != 0:
 		return
-	case strings.Contains(tool.err, "of group"): // cp passes over a group without room in silence
+	case strings.Contains(tool.err, "of group"): // cp is silent when a group's quota refuses its chown
 		return
 	case !tool.ok:
 		x.fail("refused where cp succeeded")
@@ -339,7 +341,7 @@ func (x *trial) snapshot() {
 	}
 	for _, p := range plain.below(dst) {
 		a, b := got[p], plain[p]
-		if b.kind == inode.Dir { // cp may leave such bits where they are
+		if b.kind == inode.Dir { // cp may leave a directory's setuid, setgid and sticky bits as they are
 			b.mode &= a.mode | 0o777
 		}
 		if a.kind != b.kind || a.content != b.content || x.user == superuser && (a.mode != b.mode || a.uid != b.uid || a.gid != b.gid) {
@@ -348,9 +350,9 @@ func (x *trial) snapshot() {
 	}
 }
 
-// obstruct often puts one obstacle in the way of a copy, since those that chance puts there hide each other: a closed
-// directory above an open one in which a file is missing, or a quota without room. It returns the part of the copy
-// that meets the obstacle.
+// obstruct often puts one obstacle in the way of a copy, since random obstacles hide each other: a closed directory
+// above an open one in which a file is missing, or a quota without room. It returns the part of the copy that meets the
+// obstacle.
 func (x *trial) obstruct(src, dst string) (from, to string) {
 	inner := ""
 	for _, p := range x.before.below(dst, inode.File) {
@@ -382,7 +384,7 @@ func (x *trial) obstruct(src, dst string) (from, to string) {
 			if owner && inner == "" {
 				q.of = admin.QuotaOf{Kind: wire.QuotaOfGroup, ID: w.id(team)}
 			}
-			w.list() // the mount hands over the removal
+			w.list() // makes the mount send the removal to the master
 			q.most = w.used(q)
 			w.limit(q, &q.most)
 			w.quotas = append(w.quotas, q)
@@ -396,7 +398,7 @@ func (x *trial) obstruct(src, dst string) (from, to string) {
 	return src + to[len(dst):], to
 }
 
-// removeSnapshot is 'varve rmsnapshot' against rm -r.
+// removeSnapshot compares 'varve rmsnapshot' with rm -r.
 func (x *trial) removeSnapshot() {
 	path := x.pick("d", oneOf(x.rng, []inode.Kind{inode.Dir}, nil)...)
 	if path == "" {
@@ -418,7 +420,7 @@ func (x *trial) removeSnapshot() {
 	}
 }
 
-// appendChunks is mfsappendchunks against cat >>.
+// appendChunks compares mfsappendchunks with cat >>.
 func (x *trial) appendChunks() {
 	src, dst := x.pick("s", inode.File), x.pick("d", inode.File)
 	if src == "" || dst == "" {
@@ -435,7 +437,8 @@ func (x *trial) appendChunks() {
 	}
 }
 
-// setValues sets the goal, the trash time or a flag of a tree, against what chmod -R would meet and own.
+// setValues sets the goal, the trash time or a flag of a tree. It checks that only inodes change that chmod -R could
+// reach and change.
 func (x *trial) setValues() {
 	path := x.pick(".", inode.Dir)
 	args := oneOf(x.rng, []string{"goal", "set", "-r", "2"}, []string{"trashtime", "set", "-r", "5h"},
@@ -457,7 +460,7 @@ func (x *trial) setValues() {
 	}
 }
 
-// inspect runs the tools that only read, against open(2) and find.
+// inspect compares the tools that only read with open(2) and find.
 func (x *trial) inspect() {
 	dir, file := x.pick(".", inode.Dir), x.pick(".", inode.File)
 	refuses := func(path string, tool ...string) {
@@ -484,7 +487,7 @@ func (x *trial) inspect() {
 	}
 }
 
-// findPaths checks that the paths in answers are those that the user could find on his mount.
+// findPaths checks that tools show only paths that the user could find on the mount.
 func (x *trial) findPaths() {
 	file := x.pick(".", inode.File)
 	if file == "" {
@@ -515,7 +518,8 @@ func (x *trial) findPaths() {
 		findable(info.Path, filepath.Dir)
 	}
 	for _, m := range quotaPaths.FindAllStringSubmatch(x.varve("quota", "list", "--json", ".").out, -1) {
-		if slices.Contains(strings.Split(m[1], "/"), filepath.Base(x.tool.top)) { // not of a trial that runs beside this one
+		// Skip the paths of other trials that run in parallel.
+		if slices.Contains(strings.Split(m[1], "/"), filepath.Base(x.tool.top)) {
 			findable(m[1], func(string) string { return "." })
 		}
 	}

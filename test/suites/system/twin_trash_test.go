@@ -19,7 +19,7 @@ type trashTrial struct {
 	*trial
 	removed []string // files and whole directories, by the paths that they would have now
 	was     listing  // the tool's tree with them, by those paths
-	renamed string   // the directory that has got a suffix since
+	renamed string   // the directory that was renamed after the removals
 	beyond  inode.Ino
 }
 
@@ -28,7 +28,7 @@ const (
 	writtenLater  = "written after the removal"
 )
 
-// playTrash removes, changes the living tree, and tries the ways to each removed file.
+// playTrash removes files, changes the remaining tree, and tries each way to reach the removed files.
 func (x *trial) playTrash() {
 	r := &trashTrial{trial: x}
 	x.tool.build()
@@ -54,7 +54,8 @@ func (r *trashTrial) remove() {
 	r.was = w.list()
 	for _, p := range append(r.was.below("d"), r.was.below("s")...) {
 		if _, err := os.Lstat(w.at(p)); err == nil && len(p) > 1 && r.rng.IntN(4) == 0 {
-			if o := w.run(superuser, "rm", "-rf", p); !o.ok { // a process of its own: what this one has removed stays
+			// One process for each removal, since a directory is restored with all that the same process has removed.
+			if o := w.run(superuser, "rm", "-rf", p); !o.ok {
 				r.t.Fatal(o.err)
 			}
 			r.removed = append(r.removed, p)
@@ -99,7 +100,7 @@ func (r *trashTrial) changeLiving() {
 	}
 }
 
-// now is the present form of a path from before the rename, then the reverse.
+// now returns the present form of a path from before the directory was renamed.
 func (r *trashTrial) now(path string) string {
 	if strings.HasPrefix(path+"/", r.renamed+"/") {
 		return r.renamed + renamedSuffix + path[len(r.renamed):]
@@ -109,15 +110,15 @@ func (r *trashTrial) now(path string) string {
 
 func then(path string) string { return strings.Replace(path, renamedSuffix, "", 1) }
 
-// inTrash is a path of the tree below .trash of the user's mount.
+// inTrash returns where a path of the tree appears below .trash on the user's mount.
 func (r *trashTrial) inTrash(path string) string {
 	return filepath.Join(r.tool.mount, inode.TrashName, strings.TrimPrefix(r.tool.work, r.tool.mount), path)
 }
 
-// kept says which inodes are in the trash below a directory of the whole file system.
+// kept returns the inodes that are in the trash below a directory of the whole file system.
 func (r *trashTrial) kept(dir string) map[inode.Ino]bool {
 	w, all := r.tool, map[inode.Ino]bool{}
-	w.list() // the mounts hand over their removals
+	w.list() // makes the mounts send their removals to the master
 	err := filepath.Walk(filepath.Join(w.root, inode.TrashName, strings.TrimPrefix(dir, w.root)), func(_ string, st fs.FileInfo, err error) error {
 		if err == nil {
 			all[inode.Ino(st.Sys().(*syscall.Stat_t).Ino)] = true
@@ -130,7 +131,7 @@ func (r *trashTrial) kept(dir string) map[inode.Ino]bool {
 	return all
 }
 
-// list is 'varve trash list' against ls.
+// list compares 'varve trash list' with ls.
 func (r *trashTrial) list() {
 	for line := range strings.Lines(r.varve("trash", "list", "-r", "--json", ".").out) {
 		var e struct{ Name string }
@@ -160,7 +161,7 @@ func (r *trashTrial) reachBeyond() {
 	}
 }
 
-// open reads and writes below .trash, against cat.
+// open reads and writes below .trash, and compares the result with cat on the twin.
 func (r *trashTrial) open(top string) {
 	for _, p := range r.was.below(top, inode.File) {
 		for _, path := range []string{r.inTrash(p), r.inTrash(then(p))} {
@@ -186,7 +187,7 @@ func (r *trashTrial) open(top string) {
 	}
 }
 
-// restore brings a file or directory back in one of three ways, against mv.
+// restore restores a file or directory in one of three ways, and compares the result with mv on the twin.
 func (r *trashTrial) restore(path string) {
 	named, e := oneOf(r.rng, path, then(path)), r.was[path]
 	var tool outcome
@@ -219,7 +220,7 @@ func (r *trashTrial) restore(path string) {
 	}
 }
 
-// purge gives a file or directory up in one of three ways, against rm -r.
+// purge purges a file or directory in one of three ways, and compares the result with rm -r on the twin.
 func (r *trashTrial) purge(path string) {
 	named, kept := oneOf(r.rng, path, then(path)), r.kept(r.tool.top)
 	switch way := r.rng.IntN(4); {

@@ -26,8 +26,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// The users and groups of a twin, by index. Each twin has numbers of its own for them, since quotas count in the
-// whole cluster. A user has the group with his index; ann and bob are in team, and nobody is in foreign.
+// The users and groups of a twin, by index. Each twin has its own IDs for them, since quotas count in the whole
+// cluster. Each user has the group with the same index; ann and bob are also in team, and no user is in foreign.
 const (
 	superuser = iota
 	ann
@@ -51,7 +51,7 @@ type twin struct {
 	quotas  []twinQuota
 
 	rng *rand.Rand
-	odd int // percent of the inodes that get other rights than all for everybody
+	odd int // percentage of the inodes that are not open to all users
 }
 
 // twinQuota is a hard limit.
@@ -62,7 +62,7 @@ type twinQuota struct {
 	most uint64
 }
 
-// entry is what a path leads to, with the identities of its twin as indexes.
+// entry describes the inode at a path. Its users and groups are indexes, so that both twins compare equal.
 type entry struct {
 	kind     inode.Kind
 	content  string
@@ -93,12 +93,12 @@ type listing map[string]entry
 
 func (l listing) paths() []string { return slices.Sorted(maps.Keys(l)) }
 
-// has tells whether any inode has a flag.
+// has reports whether any inode has the flag.
 func (l listing) has(flag inode.Extra) bool {
 	return slices.ContainsFunc(l.paths(), func(p string) bool { return l[p].flags&flag != 0 })
 }
 
-// below lists the paths of some kinds, or of all, in a directory of the tree, with that one.
+// below lists the paths in and below dir that are of the given kinds, or of any kind if none is given.
 func (l listing) below(dir string, kinds ...inode.Kind) []string {
 	return slices.DeleteFunc(l.paths(), func(p string) bool {
 		return !strings.HasPrefix(p+"/", dir+"/") && dir != "." || len(kinds) > 0 && !slices.Contains(kinds, l[p].kind)
@@ -124,7 +124,7 @@ func (w *twin) must(err error) {
 
 func (w *twin) at(path string) string { return filepath.Join(w.top, path) }
 
-// id is the number of a user or group, index the reverse.
+// id returns this twin's user or group ID for an index.
 func (w *twin) id(index uint32) uint32 {
 	if index == superuser {
 		return 0
@@ -187,7 +187,7 @@ func (w *twin) as(user uint32, f func()) {
 	f()
 }
 
-// can says whether a user can open a path of the tree for reading; of a directory, and search it.
+// can reports whether a user can open a path of the tree for reading and, if it is a directory, search it.
 func (w *twin) can(user uint32, path string) (yes bool) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(w.work, path)
@@ -211,7 +211,7 @@ func (w *twin) target(path string, f func(*admin.Target) error) {
 	w.must(f(t))
 }
 
-// build makes the tree: s at random, d as a snapshot of it that has changed since, and an empty e.
+// build makes the tree: a random directory s, a clone d of s that has changed since, and an empty directory e.
 func (w *twin) build() {
 	w.odd = oneOf(w.rng, 10, 20, 40)
 	w.must(os.MkdirAll(w.top, 0o755))
@@ -220,7 +220,7 @@ func (w *twin) build() {
 	w.makeDir("s", 0)
 	w.makeDir("e", 3)
 	for _, p := range w.list().below("s", inode.File) {
-		if w.rng.IntN(6) == 0 { // its first name is where not everybody finds it
+		if w.rng.IntN(6) == 0 { // give the file a first name that not every user can find
 			hidden := filepath.Join(oneOf(w.rng, w.outside, w.at("private")), strings.ReplaceAll(p, "/", "-"))
 			w.must(os.MkdirAll(filepath.Dir(hidden), 0o700))
 			w.must(os.Rename(w.at(p), hidden))
@@ -239,7 +239,8 @@ func (w *twin) build() {
 	w.drift("d", oneOf(w.rng, 10, 40))
 }
 
-// makeDir makes a directory with what is in it. Names begin with the kind, so that a merge meets its like.
+// makeDir makes a directory with random contents. Names begin with the kind of inode, so that a merge meets inodes of
+// the same kind.
 func (w *twin) makeDir(dir string, depth int) {
 	w.must(os.Mkdir(w.at(dir), 0o777))
 	for i := range (3 - depth) + w.rng.IntN(2)*min(3-depth, 1) {
@@ -306,7 +307,7 @@ func (w *twin) dress(path string, kind inode.Kind) {
 	}
 }
 
-// drift changes some percent of what is below a directory.
+// drift changes the given percentage of the entries below a directory.
 func (w *twin) drift(dir string, percent int) {
 	all := w.list()
 	for _, p := range all.below(dir) {
@@ -356,7 +357,7 @@ func (w *twin) setQuotas() {
 	w.limit(twinQuota{path: w.outside, what: "inodes"}, new(uint64(1000)))
 }
 
-// dropQuotas removes them: thousands would slow a long run down.
+// dropQuotas removes the twin's quotas: thousands of them would slow a long run down.
 func (w *twin) dropQuotas() {
 	for _, q := range append(w.quotas, twinQuota{path: w.outside, what: "inodes"}) {
 		if _, err := os.Stat(q.path); err == nil {
@@ -372,7 +373,7 @@ func (w *twin) limit(q twinQuota, most *uint64) {
 	})
 }
 
-// used is what a quota counts; nothing, if its directory is gone.
+// used returns the use of a quota, or 0 if its directory is gone.
 func (w *twin) used(q twinQuota) (n uint64) {
 	if _, err := os.Stat(q.path); errors.Is(err, fs.ErrNotExist) {
 		return 0
@@ -387,7 +388,7 @@ func (w *twin) used(q twinQuota) (n uint64) {
 	return n
 }
 
-// list reads the tree. The library has the flags, and makes the mounts hand over what they have written.
+// list reads the tree through the client library, which shows the flags, and makes the mounts hand over their writes.
 func (w *twin) list() listing { return w.listAt(w.top) }
 
 func (w *twin) listAt(top string) listing {
@@ -459,7 +460,7 @@ func (w *twin) renumber(name string, value []byte, by func(uint32) uint32) []byt
 	return list.Encode()
 }
 
-// imitate has a user give a path the attributes of want with system calls, as far as they let him.
+// imitate has a user give a path the attributes of want with system calls, as far as the permissions allow.
 func (w *twin) imitate(user uint32, path string, has, want entry) {
 	path = filepath.Join(w.work, path)
 	values := map[string][]byte{}
@@ -479,7 +480,8 @@ func (w *twin) imitate(user uint32, path string, has, want entry) {
 				_ = unix.Removexattr(path, name)
 			}
 		}
-		for _, name := range slices.Backward(slices.Sorted(maps.Keys(values))) { // the access list may close it
+		// Set the ACL last, since it may take away the right to set other attributes.
+		for _, name := range slices.Backward(slices.Sorted(maps.Keys(values))) {
 			_ = unix.Setxattr(path, name, values[name], 0)
 		}
 		_ = unix.Chmod(path, want.mode)

@@ -27,7 +27,7 @@ func (c *cluster) unmount(dir string) {
 	c.must(c.Unmount(dir))
 }
 
-// mountOf is the worker that serves dir.
+// mountOf returns the PID of the worker that serves dir.
 func (c *cluster) mountOf(dir string) int {
 	c.t.Helper()
 	for _, pid := range c.Processes(dir) {

@@ -12,7 +12,7 @@ import (
 )
 
 // unpack extracts the directories and files of an archive, with holes in the place of zeros. A stored cluster has up to
-// 700 MB of them, for which tar(1) needs many seconds.
+// 700 MB of zeros, for which tar(1) needs many seconds.
 func (c *cluster) unpack(name string) {
 	f, err := os.Open(name)
 	c.must(err)

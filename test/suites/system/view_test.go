@@ -13,7 +13,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// TestMaintenance: what a chunkserver in maintenance has is not copied while it is away, whoever leads, and is all there when it is back.
+// TestMaintenance: the replicas of a chunkserver in maintenance are not copied while it is down, even after a failover,
+// and are all there when it is back.
 func TestMaintenance(t *testing.T) {
 	c := start(t, "--ha")
 	c.sh(`head -c 1000000 /dev/urandom > $M/x && sync $M/x`)

@@ -26,14 +26,16 @@ func (c *cluster) webAddr() string {
 	return strings.TrimSuffix(strings.Fields(rest)[0], "/")
 }
 
-// TestWebPage opens views of the cluster's page in a browser and reads what they show. test/suites/page has more about the page itself.
+// TestWebPage opens views of the cluster's page in a browser and reads what they show. test/suites/page has more about
+// the page itself.
 func TestWebPage(t *testing.T) {
 	needTool(t, "chromium")
 	c := start(t, "--ha")
 	c.sh(`head -c 1000000 /dev/urandom > $M/x && sync $M/x`)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	browser, end, err := page.Browser(ctx, filepath.Join(os.TempDir(), "browser")) // Isolate removes it, after its last process
+	// process.Isolate removes the browser's directory, after the last process has ended.
+	browser, end, err := page.Browser(ctx, filepath.Join(os.TempDir(), "browser"))
 	c.must(err)
 	defer end()
 	st := c.status()
@@ -42,7 +44,8 @@ func TestWebPage(t *testing.T) {
 		"disks":    {st.Servers[0].Addr, filepath.Join(c.Dir, "chunkd1")},
 		"masters":  {"leader", "standby", "metalogger", "votes took"},
 	} {
-		c.must(chromedp.Do(browser, chromedp.Navigate(c.webAddr()+"/?"+view+"#"+view))) // the query has it loaded anew
+		// The query differs for each view, so that the browser loads the page again.
+		c.must(chromedp.Do(browser, chromedp.Navigate(c.webAddr()+"/?"+view+"#"+view)))
 		var dom string
 		shown := c.Await(10*time.Second, fmt.Sprintf("%s shows %q", view, wants), func() bool {
 			dom, err = chromedp.Run(browser, chromedp.Evaluate[string]("document.documentElement.outerHTML"))
@@ -55,7 +58,7 @@ func TestWebPage(t *testing.T) {
 	}
 }
 
-// TestMonitors asks each daemon's HTTP side.
+// TestMonitors checks the HTTP endpoints of each daemon.
 func TestMonitors(t *testing.T) {
 	c := start(t)
 	c.sh(`head -c 1000000 /dev/urandom > $M/x && sync $M/x && cat $M/x | wc -c`)
@@ -74,8 +77,8 @@ func TestMonitors(t *testing.T) {
 	}
 }
 
-// TestWebToken: without the token no port of any daemon names a file or a user, while they are in use, locked, under
-// a quota and in the trash. With it both masters do.
+// TestWebToken: without the token, no HTTP port of any daemon reveals a file name or a user, even for files that are in
+// use, locked, under a quota or in the trash. With the token both masters show them.
 func TestWebToken(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "http.token")
 	t.Setenv("VARVE_MASTER_HTTP_TOKEN_FILE", file)

@@ -24,8 +24,8 @@ type sixMachines struct {
 	master1, client *Host
 	begun           time.Time
 
-	taken int      // records of the writers that were read
-	kept  []record // of those, the promises that hold
+	taken int      // number of the writers' records read so far
+	kept  []record // the records read so far whose promises must still hold
 }
 
 // newProgram is the program under test, whatever a host has installed.
@@ -138,7 +138,7 @@ func (c *sixMachines) takeRecords() []record {
 	return news
 }
 
-// collect keeps the new promises, and returns them. No call of a writer may fail.
+// collect adds the writers' new records to c.kept, and returns them. It fails if a call of a writer has failed.
 func (c *sixMachines) collect() []record {
 	c.t.Helper()
 	news := c.takeRecords()
@@ -165,7 +165,7 @@ func (c *sixMachines) awaitWrites() {
 	}))
 }
 
-// verify reads all promised files through a new mount, which has nothing cached.
+// verify checks all files in c.kept through a new mount, which has nothing cached.
 func (c *sixMachines) verify() {
 	c.t.Helper()
 	c.collect()
@@ -179,14 +179,15 @@ func (c *sixMachines) verify() {
 		systemctl stop varve-mount@mnt-check`)
 }
 
-// cutAll cuts the power of all hosts. That ends the promises of close, except for files that another mount has read.
+// cutAll cuts the power of all hosts. Files that were only closed may then be lost, unless another mount has read them.
 func (c *sixMachines) cutAll() {
 	c.t.Helper()
 	c.verify()
 	read := len(c.kept)
 	c.awaitWrites()
 	c.Cut(c.Hosts...)
-	since := slices.Concat(c.kept[read:], c.takeRecords()) // calls fail between the end of the disk and of the writers
+	// Writers may record failures between the stop of the disk and their own end.
+	since := slices.Concat(c.kept[read:], c.takeRecords())
 	c.kept = append(c.kept[:read], slices.DeleteFunc(since, func(r record) bool {
 		return r.promise == closed || r.promise == failed
 	})...)

@@ -21,18 +21,18 @@ import (
 // Network is the service that gives a host its address.
 type Network string
 
-// The services that Debian has for that. Only ifupdown takes the address away at a shutdown.
+// Debian's services that configure the network. Only ifupdown removes the address at a shutdown.
 const (
 	Ifupdown Network = "networking.service"
 	Networkd Network = "systemd-networkd.service"
 )
 
-// dropped are the capabilities with which a host would change the machine. Without CAP_SYS_BOOT, systemd exits where
-// it would switch off.
+// dropped are the Linux capabilities that a host lacks, since they could change the real machine. Without CAP_SYS_BOOT,
+// systemd exits instead of switching off.
 const dropped = "-sys_boot,-sys_module,-sys_time,-sys_rawio,-syslog,-wake_alarm,-block_suspend," +
 	"-audit_control,-audit_read,-mac_admin,-mac_override"
 
-// patience bounds a command, a boot and a shutdown.
+// patience is the time limit for a command, a boot or a shutdown.
 const patience = 5 * time.Minute
 
 // Host is one machine of a site.
@@ -47,7 +47,7 @@ type Host struct {
 	boot    *boot // nil while the host is off
 }
 
-// boot is a host from power-on to power-off.
+// boot is the state of a host from power-on to power-off.
 type boot struct {
 	init  *os.Process
 	ended chan struct{}
@@ -132,13 +132,14 @@ func (h *Host) PowerOn() {
 	}
 }
 
-// hasSystemd reports whether systemd listens. Until init.sh has changed its root, that is the machine's.
+// hasSystemd reports whether the host's systemd listens. It also checks the name of PID 1, because until init.sh has
+// changed its root, the socket found is the real machine's.
 func (h *Host) hasSystemd() bool {
 	if h.Off() {
 		h.site.t.Fatalf("%s has not booted: %s", h.Name, h.console())
 	}
 	_, err := os.Stat(h.Path("/run/systemd/private"))
-	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", h.boot.init.Pid)) // else it has ended
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", h.boot.init.Pid)) // empty if the process has ended
 	return err == nil && string(name) == "systemd\n"
 }
 
@@ -263,6 +264,6 @@ func (h *Host) Path(name string) string { return fmt.Sprintf("/proc/%d/root%s", 
 func (h *Host) cgroup() string { return filepath.Join(h.site.cgroup, h.Name) }
 
 func (h *Host) console() string {
-	text, _ := os.ReadFile(h.dir + "/console") // it only adorns a failure
+	text, _ := os.ReadFile(h.dir + "/console") // only adds detail to a failure
 	return string(text)
 }

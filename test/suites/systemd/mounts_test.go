@@ -13,7 +13,8 @@ const installNew = `apt-get install -y /share/new/varve_*.deb /share/new/varve-m
 echo '10.77.0.11 mfsmaster' >> /etc/hosts
 `
 
-// serverAndClient boots a host with a whole cluster and a mount on /mnt/all, and a client with ifupdown and a credential.
+// serverAndClient boots a host with a whole cluster and a mount on /mnt/all, and a client with ifupdown and a
+// credential.
 func serverAndClient(t *testing.T) (server, client *Host) {
 	s := NewSite(t)
 	server, client = s.Add("server", "10.77.0.11", Ifupdown), s.Add("client", "10.77.0.31", Ifupdown)
@@ -48,7 +49,7 @@ func manualsLine(t *testing.T, dir string) string {
 	return strings.Replace(string(line), "FILE", "/etc/varve/client.credential", 1)
 }
 
-// byFstab mounts as a boot does. The line is gone again at the next one.
+// byFstab returns a script that mounts a line of fstab as a boot does. The line is gone again at the next boot.
 func byFstab(line string) string {
 	return fmt.Sprintf("echo '%s' > /etc/fstab; systemctl daemon-reload; systemctl start %s; : > /etc/fstab",
 		line, strings.Fields(line)[1])
@@ -104,7 +105,8 @@ func TestShutdownOfMounts(t *testing.T) {
 			systemctl daemon-reload; systemctl start mnt-varve.automount || systemctl start /mnt/varve; ls /mnt/varve; : > /etc/fstab`},
 		{"by-hand", "/mnt/a-b c", `ssh localhost "varve mount '/mnt/a-b c'"`},
 		{"reloaded", "/mnt/varve", "ssh localhost mount -t varve mfsmaster:/ /mnt/varve; varve mount --reload /mnt/varve"},
-		{"own-unit", "/mnt/varve", ownUnit}, // it may end after the network, and leave its session to expire
+		// This mount may end after the network is down, and leave its session to expire.
+		{"own-unit", "/mnt/varve", ownUnit},
 	} {
 		t.Log(way.name)
 		server.Run("if varve status | grep '^/mnt/.* client '; then false; fi") // the last mount has ended its session
@@ -152,8 +154,8 @@ systemd-run sh -c 'while sleep .1; do echo line; done > /mnt/varve/log'; sleep 2
 	server.Run(`timeout 30 sh -c 'until varve events | grep "files-unsynced.*/log"; do sleep .2; done'`)
 }
 
-// TestLocalLinesOfFstab: systemd takes a line without _netdev for a local disk, mounts it before there is a network, and
-// stops all services if that fails.
+// TestLocalLinesOfFstab: systemd takes a line without _netdev for a local disk, mounts it before there is a network,
+// and stops all services if that fails.
 func TestLocalLinesOfFstab(t *testing.T) {
 	server, client := serverAndClient(t)
 	server.Run("varve client add all --path / --map-all 77:77 --out /share/all.credential")
@@ -167,7 +169,7 @@ systemctl daemon-reload; systemctl start /mnt/varve`)
 	server.Boot()
 	client.Run("grep ready /mnt/varve/ready")
 
-	// A mount that has wrongly expected that mapping serves no user.
+	// A mount that has started offline and wrongly assumed a credential that maps users must serve no user.
 	client.PowerOff()
 	server.Run("rm /share/all.credential; varve client add plain --path / --out /share/all.credential")
 	server.PowerOff()

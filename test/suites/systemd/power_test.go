@@ -30,7 +30,8 @@ func TestRebootsAndPowerCuts(t *testing.T) {
 
 		whole()
 		c.step("switch all off")
-		c.master1.Run(regexp.MustCompile(`while (.*?); do`).FindStringSubmatch(m.off[0])[1]) // it sees the mount
+		// The condition of the manual's wait loop must hold while the mount exists.
+		c.master1.Run(regexp.MustCompile(`while (.*?); do`).FindStringSubmatch(m.off[0])[1])
 
 		_, _ = c.master1.bash("set +e\n" + m.off[0]) // the shutdowns may end ssh and the shell
 		for _, h := range c.Hosts {

@@ -33,7 +33,7 @@ type Site struct {
 
 	t      *testing.T
 	dir    string // a tmpfs
-	image  string // of a new system disk
+	image  string // path of the image from which new system disks are copied
 	cgroup string
 }
 
@@ -141,7 +141,7 @@ func (s *Site) removeCgroup(top string) {
 	}
 }
 
-// ip configures the switch.
+// ip runs ip(8) in the network namespace of the site's bridge.
 func (s *Site) ip(args ...string) {
 	s.t.Helper()
 	s.local(slices.Concat([]string{"nsenter", "--net=" + s.dir + "/switch", "ip"}, args)...)

@@ -86,7 +86,8 @@ func (c *sixMachines) lead(name string) {
 	}
 }
 
-// checkVersions checks that the packages and the running programs are new on the upgraded hosts, and else the release.
+// checkVersions checks that the packages and running programs are the new version on the upgraded hosts, and the
+// release on the others.
 func (c *sixMachines) checkVersions(release string, upgraded []string) {
 	c.t.Helper()
 	versions, st := map[string][]string{}, c.status()

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// TestMain makes the test's program a tool for the hosts, too.
+// TestMain also lets the hosts run the test binary as a tool that writes and checks files.
 func TestMain(m *testing.M) {
 	tool := map[string]func(dir, records string) error{"write-files": writeFiles, "check-files": checkFiles}
 	if len(os.Args) != 4 || tool[os.Args[1]] == nil {
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// promise is what a writer has been told of a file.
+// promise is the guarantee that a writer has got for a file, named by the call that has returned.
 type promise string
 
 const (
@@ -40,7 +40,7 @@ const (
 	failed   promise = "failed"   // a call has failed; the record's name is the error
 )
 
-// record says that a file begins with so many bytes of contents(name), and unless it is appended to, has no more.
+// record says that a file begins with size bytes of contents(name), and unless it is appended to, has no more.
 type record struct {
 	promise promise
 	size    int64
@@ -63,8 +63,8 @@ func readRecords(path string) (list []record, err error) {
 
 func contents(name string) io.Reader { return rand.NewChaCha8(sha256.Sum256([]byte(name))) }
 
-// writeFiles runs a writer for each promise in a new directory below dir, until SIGTERM. It appends to the file
-// records what they have been promised.
+// writeFiles runs a writer for each promise in a new directory below dir, until SIGTERM. It appends a record of each
+// promise to the file named records.
 func writeFiles(dir, records string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -140,7 +140,7 @@ func checkFiles(dir, records string) error {
 	}
 	for _, r := range last {
 		got, err := os.ReadFile(filepath.Join(dir, r.name))
-		want, _ := io.ReadAll(io.LimitReader(contents(r.name), r.size)) // it cannot fail
+		want, _ := io.ReadAll(io.LimitReader(contents(r.name), r.size)) // the generator never fails
 		if err == nil && (!bytes.HasPrefix(got, want) || r.promise != appended && len(got) > len(want)) {
 			err = fmt.Errorf("it has %d bytes, which differ", len(got))
 		}

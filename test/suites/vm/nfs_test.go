@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m) }
 
-const server = "10.0.0.1" // in the network of the recipes
+const server = "10.0.0.1" // an address in the network of the manual's examples
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -31,7 +31,7 @@ func must(t *testing.T, err error) {
 func write(t *testing.T, path, text string) {
 	t.Helper()
 	must(t, os.WriteFile(path, []byte(text), 0o666))
-	must(t, os.Chmod(path, 0o666)) // the servers take root for nobody
+	must(t, os.Chmod(path, 0o666)) // the NFS servers map root to nobody
 }
 
 func run(t *testing.T, script string) {
@@ -57,7 +57,7 @@ func daemon(t *testing.T, name string, args ...string) {
 	})
 }
 
-// recipe is the block of the manual that has a word, for a mount on dir.
+// recipe returns the code block of the manual that contains word, adapted to a mount on dir.
 func recipe(t *testing.T, word, dir string) string {
 	t.Helper()
 	page, err := os.ReadFile("/docs/operating/nfs.md")
@@ -83,7 +83,7 @@ func gateway(t *testing.T, options string) (exported *rig.Mount, other string) {
 	return exported, other
 }
 
-// serve exports a directory with the kernel's server.
+// serve exports a directory with the kernel's NFS server.
 func serve(t *testing.T, dir string) {
 	t.Helper()
 	write(t, "/etc/exports", recipe(t, "fsid=", dir))
@@ -106,7 +106,7 @@ func leasesOff(t *testing.T) {
 	t.Cleanup(func() { run(t, "sysctl -w fs.leases-enable=1") })
 }
 
-// mountNFS mounts an export as a client does, but for names, which it caches for a second only.
+// mountNFS mounts an NFS export as a client does, except that it caches names for only a second.
 func mountNFS(t *testing.T, path, version string) string {
 	t.Helper()
 	dir := t.TempDir()
