@@ -83,11 +83,12 @@ var rooms = map[string][]string{
 	"client/internal/saved":      {"client/internal/statefile", "inode", "codec", "clock", "internal/lockset", "internal/mount/memtable"},
 	"client/internal/backlog":    {},
 	"client/internal/prefetch":   {"inode", "wire", "client/lru", "internal/sched/series"},
+	"client/internal/readahead":  {"chunk", "internal/data/readplan"},
 	"client/fsys":                {"inode", "status", "wire", "client", "client/internal/noasync", "internal/security/access"},
 	"client/lru":                 {},
 	"client/limits":              {},
 	"client/servers":             {"chunk", "status", "wire", "link", "internal/net/health"},
-	"client/reader":              {"chunk", "inode", "status", "wire", "link", "engine", "handover", "client/caller", "client/lru", "client/servers", "internal/net/health", "internal/mount/layout", "internal/data/topology", "internal/data/readplan"},
+	"client/reader":              {"chunk", "inode", "status", "wire", "link", "engine", "handover", "client/caller", "client/internal/readahead", "client/lru", "client/servers", "internal/net/health", "internal/mount/layout", "internal/data/topology", "internal/data/readplan"},
 	"client/meta":                {"inode", "codec", "wire"},
 	"admin":                      {"chunk", "inode", "status", "wire", "link", "internal/security/account", "internal/net/resolve"},
 	"fuse":                       {"buffer", "chunk", "inode", "status", "wire", "client", "internal/security/permit", "internal/security/access", "internal/mount/memtable", "internal/daemon/procstatus", "internal/mount/statino"},
@@ -234,7 +235,7 @@ var (
 
 // pure are the packages without clock, disk, network or goroutines.
 var pure = []string{
-	"internal/security/permit", exportLines, "client/internal/backlog", "client/internal/prefetch",
+	"internal/security/permit", exportLines, "client/internal/backlog", "client/internal/prefetch", "client/internal/readahead",
 	"elect", "master/state", "master/placement", "master/helm", "master/caps", "master/reconcile", "master/past",
 	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/mount/layout", "internal/chunkd/replica",
 	"internal/chunkd/recode", "internal/chunkd/changes",

@@ -6,18 +6,19 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/readahead"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/wire"
 )
 
-// A hard disk reads 8 MiB in the time of five seeks.
 const (
-	runShort = 8 * blockSize
-	runLong  = 16 * blockSize
-)
+	runShort, runLong, pageSize = readahead.RunShort, readahead.RunLong, readahead.Page
 
-const (
+	// sliceKey marks the index of a block that is a slice: just one record of a stride. The other bits number its first page.
+	sliceKey   = 1 << 63
+	slicePages = 3 // in which a slice begins that has a record: its first one, and those before
+
 	// runPatience is how long a hard disk may take for the next block of a run until another replica is asked...
 	runPatience = time.Second
 	// ...and blockTime is added for each block that the mount has asked of its server.
@@ -25,14 +26,6 @@ const (
 	// busyPatience is the most, also where the server answers other reads meanwhile: one of its disks may hang.
 	busyPatience = 6 * time.Second
 )
-
-// runFor is the length of runs, of which a window is to hold several.
-func runFor(window int64) int64 {
-	if window >= 6*runLong {
-		return runLong
-	}
-	return runShort
-}
 
 // run is blocks that follow each other in a chunk, and are asked of one replica, together and in order. It has a use of each,
 // and from Read.start on a pin of the file.
@@ -76,16 +69,9 @@ func (rd *Read) add(b *block, length int64) *run {
 	return u
 }
 
-// readAhead makes the blocks of from..to that are not there. f and the stream are locked.
-func (rd *Read) readAhead(from, to int64) {
-	r, s, length := rd.r, rd.stream, int64(runShort)
-	hdd := s.hdd.Load()
-	switch width := s.width.Load(); {
-	case hdd && width > 0:
-		length = codedRun(2*chunk.Size, width) // Stream.see has chosen where to stop
-	case hdd:
-		length = runFor(to - s.next + runLong)
-	}
+// readAhead makes the blocks of from..to that are not there, in runs of length. f and the stream are locked.
+func (rd *Read) readAhead(from, to, length int64) {
+	r, s, hdd := rd.r, rd.stream, rd.stream.hdd.Load()
 	s.r, s.f = r, rd.f
 	for o := from / blockSize * blockSize; o < to; o += blockSize {
 		index := uint32(o / chunk.Size)
@@ -103,6 +89,63 @@ func (rd *Read) readAhead(from, to int64) {
 			u.survey, u.final = s.survey, index > 0 && int64(rd.f.Size())-o < chunk.Size
 		}
 	}
+}
+
+// readScattered retires the blocks of done, and makes those at some offsets that are not there. f is locked.
+func (rd *Read) readScattered(offsets []int64, done readahead.Range) {
+	if done.From < done.To {
+		rd.r.cache.retire(rd.f, done.From/blockSize, done.To/blockSize)
+	}
+	for _, at := range offsets {
+		if b, made := rd.r.block(rd.f, uint32(at/chunk.Size), uint32(at%chunk.Size), true, nil); made {
+			rd.r.met.ahead.Inc()
+			rd.add(b, runShort)
+		} else if b != nil {
+			rd.r.cache.put(b)
+		}
+	}
+}
+
+// readRecords makes slices for records, but where there is unwritten data or no room. f is locked.
+func (rd *Read) readRecords(list []readahead.Range) {
+	u := &run{f: rd.f, stream: rd.stream}
+	for _, k := range list {
+		for from, end := k.From, min(k.To, rd.size); from < end; {
+			to, off := min(end, from-from%blockSize+blockSize), uint32(from%chunk.Size)
+			if !rd.f.Unsettled(uint32(from/chunk.Size), off, off+uint32(to-from)) {
+				if b := rd.r.cache.makeAhead(rd.f, sliceKey|uint64(from/pageSize), to-from, nil); b != nil {
+					u.blocks = append(u.blocks, b)
+				}
+			}
+			from = to
+		}
+	}
+	if len(u.blocks) > 0 {
+		rd.r.met.ahead.Add(len(u.blocks))
+		rd.runs = append(rd.runs, u)
+	}
+}
+
+// slice returns, for one use, the slice that has n bytes of a chunk at off, or nil. f is locked.
+func (r *Reader) slice(f File, index, off, n uint32) *block {
+	page := (uint64(index)*chunk.Size + uint64(off)) / pageSize
+	for back := range min(slicePages, uint64(off%blockSize/pageSize)+1) {
+		if b, _ := r.cache.get(f, sliceKey|(page-back), 0); b != nil {
+			if int64(b.within(off)+n) <= b.size {
+				return b
+			}
+			r.cache.put(b)
+		}
+	}
+	return nil
+}
+
+func (b *block) isSlice() bool { return b.index&sliceKey != 0 }
+
+// within is where a block of data has the byte at off of its chunk.
+func (b *block) within(off uint32) uint32 {
+	_, start := b.start()
+	return off - start
 }
 
 // startRun loads a run in the background.

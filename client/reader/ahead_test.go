@@ -65,7 +65,7 @@ func TestQueuedRunsEnd(t *testing.T) {
 		s.hdd.Store(true)
 		s.survey = v
 		rd := Read{r: r, f: f, stream: s}
-		rd.readAhead(0, 32*blockSize)
+		rd.readAhead(0, 32*blockSize, runShort)
 		rd.start()
 		if revoke {
 			r.Forget(f)
@@ -146,70 +146,6 @@ func TestScheduler(t *testing.T) {
 	expect("a disk that was too slow")
 }
 
-// TestWindow: how far a stream is ahead after it has read so much.
-func TestWindow(t *testing.T) {
-	const most = 192 * blockSize
-	for _, c := range []struct {
-		name        string
-		hdd, waits  bool
-		transfer    time.Duration
-		read, ahead int64 // MiB
-	}{
-		{"the head of a file", true, true, 0, 2, 2},
-		{"a program that waits for hard disks", true, true, 0, 16, 192},
-		{"a slow program", true, false, 0, 64, 16},
-		{"a slow network", true, true, 15 * time.Millisecond, 64, 32},
-		{"SSDs that keep up", false, false, 0, 64, 2},
-	} {
-		var s Stream
-		s.hdd.Store(c.hdd)
-		s.transfer.Store(int64(c.transfer))
-		for i := range c.read {
-			_, from, to := s.see(i*blockSize, blockSize, 1<<40, most)
-			if c.hdd && i > 16 && to > from && (from%runShort != 0 || to%runShort != 0) {
-				t.Errorf("%s: %d..%d is no whole run", c.name, from, to)
-			}
-			if c.waits {
-				s.waited.Add(blockSize)
-			}
-		}
-		if got := (s.upto - s.next) / blockSize; got != c.ahead {
-			t.Errorf("%s: %d MiB ahead, want %d", c.name, got, c.ahead)
-		}
-	}
-}
-
-// TestManyStreams: with a small share of memory a stream on hard disks still asks for whole runs before the kernel wants them,
-// and what the kernel waits for counts against the share.
-func TestManyStreams(t *testing.T) {
-	var s Stream
-	s.hdd.Store(true)
-	s.waited.Store(1 << 30)
-	s.awaited.Store(16 * blockSize)
-	for i := range int64(64) {
-		_, _, to := s.see(i*blockSize, blockSize, 1<<40, 24*blockSize)
-		if ahead := s.upto - s.next; i > 0 && (to%runShort != 0 || ahead <= 0 || ahead > runShort) {
-			t.Fatalf("at MiB %d: %d bytes ahead, up to %d", i, ahead, to)
-		}
-	}
-}
-
-// TestTooManyStreams: with less than a run each, streams read no further ahead than the kernel leaves them room for.
-func TestTooManyStreams(t *testing.T) {
-	for awaited, want := range []int64{3, 2, 1, 0, 0} {
-		var s Stream
-		s.hdd.Store(true)
-		s.waited.Store(1 << 30)
-		s.awaited.Store(int64(awaited) * blockSize)
-		for i := range int64(8) {
-			s.see(i*blockSize, blockSize, 1<<40, 3*blockSize)
-		}
-		if ahead := max(s.upto-s.next, 0) / blockSize; ahead != want {
-			t.Errorf("%d MiB ahead while %d are awaited, want %d", ahead, awaited, want)
-		}
-	}
-}
-
 // TestCodedRunsYieldToAWantedOne: a stripe's disks do not get more while a program waits for one of them.
 func TestCodedRunsYieldToAWantedOne(t *testing.T) {
 	idle, busy := &diskQueue{}, &diskQueue{blocks: refillAt + 1}
@@ -240,21 +176,6 @@ func TestBusyDiskIsWaitedFor(t *testing.T) {
 	})
 	if a.queueTime(busyPatience) > 0 {
 		t.Error("a disk that hangs is waited for")
-	}
-}
-
-// TestLateRequest: a request of the kernel that many others have overtaken does not end the stream; going back for good does.
-func TestLateRequest(t *testing.T) {
-	var s Stream
-	see := func(i int64) { s.see(i*blockSize, blockSize, 1<<40, 16*blockSize) }
-	for i := range int64(40) {
-		see(i)
-	}
-	if see(30); s.next != 40*blockSize {
-		t.Errorf("the stream is at %d", s.next)
-	}
-	if see(2); s.next != 3*blockSize {
-		t.Errorf("the stream is at %d", s.next)
 	}
 }
 

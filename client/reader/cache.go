@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/client/internal/readahead"
 	"github.com/varvefs/varve/client/lru"
 )
 
@@ -154,7 +155,7 @@ func (c *cache) makeRoom(size int64) bool {
 // widen changes how far ahead is read: as far as what comes of it stays until it is wanted.
 // mu is held.
 func (c *cache) widen(n int64) {
-	c.window.Store(max(min(c.window.Load()+n, c.ahead), min(aheadFirst, c.ahead)))
+	c.window.Store(max(min(c.window.Load()+n, c.ahead), min(readahead.FirstWindow, c.ahead)))
 }
 
 // share is the most that one stream may read ahead.
@@ -163,7 +164,7 @@ func (c *cache) share() int64 { return min(c.window.Load(), c.each.Load()) }
 // count changes the number of streams. mu is held.
 func (c *cache) count(by int64) {
 	c.streams += by
-	c.each.Store(max(c.limit/4*3/max(c.streams, 1), aheadFirst))
+	c.each.Store(max(c.limit/4*3/max(c.streams, 1), readahead.FirstWindow))
 }
 
 // listOf is where a block is while it has no use. mu is held.

@@ -59,7 +59,7 @@ func TestReadAheadFollowsMemory(t *testing.T) {
 	for i := range uint64(30) {
 		ahead(i)
 	}
-	if got := c.window.Load(); got != aheadFirst {
+	if got := c.window.Load(); got != 2*blockSize {
 		t.Errorf("%d bytes are read ahead where none is ever used", got)
 	}
 	for i := range uint64(30) {

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/engine"
@@ -320,15 +319,4 @@ func widthOf(loc *wire.ChunkLoc) int {
 		return 0
 	}
 	return int(g.K)
-}
-
-// codedRun is the length of the runs of a chunk with so many data parts on hard disks. Each disk has only its share of
-// a run, and one run keeps all of them busy, so two in a window will do. A share is no longer than runShort: the window
-// moves by whole runs, and the more chunks it reaches, the more disks work.
-func codedRun(window, width int64) int64 {
-	length := int64(runShort)
-	for 2*length <= min(window/2, width*runShort, chunk.Size) {
-		length *= 2
-	}
-	return length
 }

@@ -370,7 +370,4 @@ func TestSchedulerOfStripes(t *testing.T) {
 			t.Errorf("the disks have %d and %d blocks left to read", a, b)
 		}
 	}
-	if short, long := codedRun(20<<20, 4), codedRun(192<<20, 4); short != runShort || long != 4*runShort {
-		t.Errorf("runs of %d and %d bytes", short, long)
-	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/readahead"
 )
 
 // Read is a read that is planned. It must be done.
@@ -37,51 +38,58 @@ type want struct {
 // They all lie in the file. s is what has read it before. f is locked, and a use of capability R
 // must last until the Read is done.
 func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
-	size := int64(f.Size())
-	s = s.pick(off, int64(len(p)))
+	n, size := int64(len(p)), int64(f.Size())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
-	if from < to {
-		if stop := r.starts.note(f.Ino(), s.first, time.Duration(r.now())); s.next <= stop && stop < to {
-			to, s.upto = stop, max(from, stop)
+	if s.detector == nil {
+		s.detector = &readahead.Detector[Stream]{Owner: s}
+	}
+	d, now := s.detector, readahead.Conditions{}
+	if !s.over {
+		d = d.Pick(off, n, (*Stream).release)
+		if s = d.Owner; d.Breaks(off, n, size) {
+			s.release()
 		}
+		now = r.conditions(s, size)
+		now.NextStart = func(first int64) int64 { return r.starts.note(f.Ino(), first, time.Duration(r.now())) }
 	}
-	records := s.stride.see(off, int64(len(p)), r.mostAhead(s))
+	fetch := d.See(off, n, &now)
+	if fetch.Reach > 0 {
+		s.ahead.Store(fetch.Reach > blockSize)
+	}
 	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
-	if window := min(r.mostAhead(s), runLong); window > 0 && !s.over && rd.readRange(off, window) {
-		through, to, s.upto = s.scatter.noted[off-off%blockSize], from, 0 // an evicted block is fetched again
-	}
+	rd.readScattered(fetch.Blocks, fetch.Done)
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
 		m := min(len(p), int(chunk.Size-in))
 		for _, g := range f.Unwritten(index, in, p[:m]) {
-			rd.fetch(index, g.Off, p[g.Off-in:][:g.Len], through)
+			rd.fetch(index, g.Off, p[g.Off-in:][:g.Len], fetch.Whole, fetch.Strided)
 		}
 		p, off = p[m:], off+int64(m)
 	}
 	rd.wants = joinWants(rd.wants)
-	if from < to {
-		rd.readAhead(from, to)
-	} else if records != nil && !through && !s.over {
-		rd.readRecords(records)
+	if fetch.Ahead.From < fetch.Ahead.To {
+		rd.readAhead(fetch.Ahead.From, fetch.Ahead.To, fetch.Run)
+	} else if fetch.Records != nil {
+		rd.readRecords(fetch.Records)
 	}
 	return rd
 }
 
-// mostAhead is the largest window that a stream may have now.
-func (r *Reader) mostAhead(s *Stream) int64 {
-	if r.cfg.NoAhead {
-		return 0
+// conditions returns what the read-ahead of a stream depends on now.
+func (r *Reader) conditions(s *Stream, size int64) readahead.Conditions {
+	c := readahead.Conditions{Size: size, Spare: r.cache.share(), HDD: s.hdd.Load(), Width: s.width.Load()}
+	c.Waited, c.Awaited, c.Transfer = s.waited.Load(), s.awaited.Load(), s.transfer.Load()
+	if c.Most = c.Spare; r.cfg.NoAhead {
+		c.Most = 0
+	} else if !c.HDD {
+		c.Most = min(c.Most, r.ahead.Load())
 	}
-	if s.hdd.Load() {
-		return r.cache.share()
-	}
-	return min(r.cache.share(), r.ahead.Load())
+	return c
 }
 
 // fetch plans to bring bytes of a chunk, each block of them by itself. f is locked.
-func (rd *Read) fetch(index, off uint32, dst []byte, through bool) {
+func (rd *Read) fetch(index, off uint32, dst []byte, through, strided bool) {
 	r := rd.r
 	for len(dst) > 0 {
 		m := min(uint32(len(dst)), blockSize-off%blockSize)
@@ -95,7 +103,7 @@ func (rd *Read) fetch(index, off uint32, dst []byte, through bool) {
 			r.cache.hold(w.block) // one use for the load, one for this reader
 			rd.add(w.block, runShort)
 		}
-		if w.block == nil && rd.stream.stride.known() {
+		if w.block == nil && strided {
 			w.block = r.slice(rd.f, index, off, m)
 		}
 		if w.block == nil {

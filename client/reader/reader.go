@@ -1,7 +1,7 @@
 // Package reader reads the bytes of files for package client: from blocks that are kept (cache.go)
-// or were read ahead (stream.go and stride.go decide how far, ahead.go reads, scheduler.go spreads that over hard disks), from the disks of this host where a chunkserver has lent its files
-// (short.go says why such bytes are right), and else from whichever chunkserver is quickest
-// (fetch.go). Where an answer can't be had it goes on trying as long as there is hope.
+// or were read ahead (package readahead decides which, ahead.go reads, scheduler.go spreads that over hard disks), from
+// the disks of this host where a chunkserver has lent its files (short.go says why such bytes are right), and else from
+// the quickest chunkserver (fetch.go). Where an answer can't be had it goes on trying as long as there is hope.
 //
 // Erasure-coded chunks are read as package readplan says (coded.go, degraded.go), and always through connections.
 //
@@ -31,6 +31,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/readahead"
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/inode"
@@ -40,7 +41,7 @@ import (
 
 // blockSize is the most that is asked of a replica at once, and what is kept of a file as a
 // whole, in bytes.
-const blockSize = 1 << 20
+const blockSize = readahead.Block
 
 // Pauses between two attempts.
 const (

@@ -126,9 +126,8 @@ func describeRun(u *run) (text string) {
 // every makes count reads of n bytes at one distance, rounded to pages as the kernel's are.
 func (c *recorder) every(s *Stream, first, distance, n, count int64) {
 	for i := range count {
-		off := first + i*distance
-		from := off &^ (pageSize - 1)
-		c.read(s, from, (off+n+pageSize-1)&^(pageSize-1)-from)
+		off, length := pagesOf(first+i*distance, n)
+		c.read(s, off, length)
 	}
 }
 

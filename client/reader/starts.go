@@ -8,11 +8,8 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// Programs such as S3 gateways and parallel copiers read a file in adjacent ranges, each through a descriptor of its own.
-// What follows a range has then been read already, and only the kernel still has it. So the read-ahead of a stream stops
-// where the next one has begun. A stream that reads on past that place waits once, and is not stopped again.
-
-// starts remembers where the latest streams have begun. Its zero value is ready for use.
+// starts remembers where the mount's latest streams have begun, for readahead.Conditions.NextStart. Programs read adjacent
+// ranges through several descriptors, and only the kernel still has what follows a range. Its zero value is ready for use.
 type starts struct {
 	mu   sync.Mutex
 	ring [64]start
