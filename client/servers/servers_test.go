@@ -3,6 +3,7 @@ package servers
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 
@@ -120,6 +121,29 @@ func TestWritesTimeOutWhenTheCredentialChanges(t *testing.T) {
 		change(s)
 		if err := <-answer; status.CodeOf(err) != status.Timeout {
 			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
+// silentRouter is a link.Router to chunkservers that never answer. It adds up how long it may wait for them.
+type silentRouter struct{ waited time.Duration }
+
+func (r *silentRouter) Dial(_ context.Context, _ wire.Replica, cfg link.Config) (*link.Conn, error) {
+	r.waited += cfg.HandshakeTimeout
+	return nil, status.Errorf(status.Timeout, "no answer")
+}
+
+// TestDialTimeouts checks without a clock how long a silent chunkserver is waited for. The tests of package client do
+// not: outside a soak their clients are patient, so that a busy machine does not look like a server that is away.
+func TestDialTimeouts(t *testing.T) {
+	for patient, want := range map[bool]time.Duration{false: 500 * time.Millisecond, true: 5 * time.Second} {
+		s, router := newSet(t, Conns{Reads: 1, Writes: 1}), new(silentRouter)
+		cfg := *s.cfg.Load()
+		cfg.Router, s.Patient = router, patient
+		s.cfg.Store(&cfg)
+		_, err := s.Get(wire.Replica{Server: 1}).Dial(context.Background(), Read)
+		if status.CodeOf(err) != status.Timeout || router.waited != want {
+			t.Errorf("patient: %v: the dial may take %v, want %v; error: %v", patient, router.waited, want, err)
 		}
 	}
 }
