@@ -3,11 +3,11 @@ package chunkd
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/chunkd/replica"
@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/rig/latency"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -276,9 +277,21 @@ func TestMoreRunsThanAMessageHolds(t *testing.T) {
 	u.expect("the map", &wire.Map{Chunk: from.Chunk, Version: 1, Token: token}, status.TooBig)
 	u.expect("a sparse read", &wire.Read{Chunk: from.Chunk, Version: 1, Len: 3 * runs, Token: token, Sparse: true},
 		status.TooBig)
-	if os.Getenv("VARVE_LONG") != "" { // it reads each run by itself, twice
-		c.wantContent(from)
+
+	// One request reads 65,536 runs, for which a busy machine may need more than copyTimeout. The holder then makes the
+	// copy: reads of its own disk have no timeout.
+	m := &wire.Recode{Epoch: 7, What: wire.RecodeCopies, From: from, To: []wire.Part{c.part(c.servers[2])}}
+	var reply wire.RecodeReply
+	began := time.Now()
+	must(t, c.m.order(c.servers[3], m, &reply))
+	if status.Code(reply.Code) != status.OK {
+		if time.Since(began) < copyTimeout || latency.Enforced() {
+			t.Fatalf("%+v", reply)
+		}
+		m.To[0] = c.part(c.servers[2])
+		c.order(holder, m, status.OK)
 	}
+	use(t, c.servers[2]).want(m.To[0].Chunk, wire.PartVersion, 0, append(c.content, 0, 0, 0))
 }
 
 func TestMapByReading(t *testing.T) {
