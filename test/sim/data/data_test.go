@@ -84,8 +84,10 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// TestWithoutOptimisations runs the first few seeds of each kind that disable some.
+// TestWithoutOptimisations runs the first few seeds of each kind that disable some. It counts only the optimisations
+// that the simulation has: its mounts neither prefetch nor read ahead. Package client tests those switches.
 func TestWithoutOptimisations(t *testing.T) {
+	const simulated = optim.All &^ (optim.PrefetchEntries | optim.PrefetchBytes | optim.PrefetchW | optim.ReadAhead)
 	var disabled optim.Set
 	for _, kind := range worlds {
 		for n, left := uint64(1), 4; left > 0; n++ {
@@ -100,8 +102,8 @@ func TestWithoutOptimisations(t *testing.T) {
 			left--
 		}
 	}
-	if disabled != optim.All {
-		t.Errorf("no process has disabled %v", optim.All&^disabled)
+	if missing := simulated &^ disabled; missing != 0 {
+		t.Errorf("no process has disabled %v", missing)
 	}
 }
 
