@@ -181,7 +181,7 @@ var rooms = map[string][]string{
 	"master/internal/wait":      {"status"},
 	"master/internal/pipeline":  {"inode", "status", "wire", "master/state", "master/internal/wait"},
 	"master/internal/quota":     {"chunk", "inode", "status", "wire", "internal/units", "master/state", "master/internal/pipeline", "internal/security/access", "master/internal/wait", "internal/data/class"},
-	"master/internal/snapshot":  {"master/internal/barrier", "chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/security/access", "master/internal/trash", "master/internal/wait"},
+	"master/internal/clone":     {"master/internal/barrier", "chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/security/access", "master/internal/trash", "master/internal/wait"},
 	"internal/security/access":  {"inode", "status"},
 	"internal/mount/statino":    {"inode"},
 	"segment/internal/iosched":  {},

@@ -84,7 +84,7 @@ func (l *loop) endGrace() {
 		}
 	}
 	l.waits.Wake(wait.For(wait.GraceOver))
-	l.later(l.snapshots.Resume)
+	l.later(l.clones.Resume)
 	l.later(l.chunks.Recovery.Retry)
 }
 

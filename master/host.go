@@ -6,12 +6,12 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/internal/classes"
+	"github.com/varvefs/varve/master/internal/clone"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
-	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/throttle"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -24,7 +24,7 @@ func (l *loop) resetParts() {
 	if l.quota != nil {
 		l.barriers.Close()
 		l.snaps.Close()
-		l.snapshots.Close()
+		l.clones.Close()
 		l.trash.Close()
 		l.throttle.Close()
 	}
@@ -39,7 +39,7 @@ func (l *loop) resetParts() {
 	l.barriers = barrier.NewSet(snapshotHost{h}, l.st)
 	l.snaps = snapkeeper.New(snapHost{snapshotHost{h}}, l.st, l.barriers)
 	l.mirrors = l.snaps.Mirrors(mirrorHost{h})
-	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.barriers, l.quota, l.slog)
+	l.clones = clone.New(snapshotHost{h}, l.st, l.barriers, l.quota, l.slog)
 	l.trash = trashkeeper.New(trashHost{h}, l.st, l.quota, trashkeeper.Config{
 		NoReclaim: l.cfg.KeepTrash, MaxTime: l.cfg.TrashTimeMax, Memory: l.cfg.TrashMemory, Log: l.slog,
 		Held: func() bool { return !l.chunks.Rollback.Current() },

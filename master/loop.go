@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/classes"
+	"github.com/varvefs/varve/master/internal/clone"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/credentials"
@@ -24,7 +25,6 @@ import (
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
-	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/throttle"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/turns"
@@ -85,15 +85,15 @@ type loop struct {
 	mirrorGate  *mirrorGate
 
 	// Parts that see the loop through a host.
-	quota     *quota.Manager
-	classes   *classes.Manager
-	barriers  *barrier.Set
-	snaps     *snapkeeper.Keeper
-	mirrors   *snapkeeper.Mirrors
-	snapshots *snapshot.Manager // clones
-	trash     *trashkeeper.Keeper
-	events    *events.Recorder
-	chunks    *chunks.Manager // replaced whenever this master begins or ceases to lead
+	quota    *quota.Manager
+	classes  *classes.Manager
+	barriers *barrier.Set
+	snaps    *snapkeeper.Keeper
+	mirrors  *snapkeeper.Mirrors
+	clones   *clone.Manager
+	trash    *trashkeeper.Keeper
+	events   *events.Recorder
+	chunks   *chunks.Manager // replaced whenever this master begins or ceases to lead
 
 	credentials *credentials.Manager
 	confine     *confine.Manager
@@ -330,7 +330,7 @@ func (l *loop) becomeReady() {
 	l.chunks.Rollback.Tick()
 	l.published.ready.Store(true)
 	l.waits.Wake(wait.For(wait.Ready))
-	l.snapshots.Resume()
+	l.clones.Resume()
 	l.waits.Wake(wait.For(wait.Leader))
 	l.tookOver()
 	l.events.Record(leadEvent(&l.cfg, l.epoch, l.met.failover))

@@ -8,8 +8,8 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/security/access"
+	"github.com/varvefs/varve/master/internal/clone"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -19,7 +19,7 @@ import (
 // capsPerTurn is how many capabilities one turn of the loop looks at for a snapshot.
 const capsPerTurn = 1 << 16
 
-// snapshotHost is the loop as a snapshot.Host and a barrier.Host.
+// snapshotHost is the loop as a clone.Host and a barrier.Host.
 type snapshotHost struct{ host }
 
 func (h snapshotHost) TurnTime() time.Duration        { return h.l.time().Sub(h.l.now) }
@@ -147,23 +147,23 @@ func (l *loop) askCopyTree(q *request, args *wire.CopyArgs) {
 	if shown := q.s.shownDir(l.st, inode.Ino(args.Source)); shown.Snap() != 0 {
 		args.Source = uint64(shown)
 	}
-	l.snapshots.Take(args, q.once(), q.check, answerer[wire.CopyReply](l, q))
+	l.clones.Take(args, q.once(), q.check, answerer[wire.CopyReply](l, q))
 }
 
 // askCompare answers wire.AskCompare.
 func (l *loop) askCompare(q *request, args *wire.CompareArgs) {
 	caller := func() (*access.Caller, error) { return l.caller(q, &args.Asker), q.check() }
-	l.snapshots.Compare(args, caller, answerer[wire.CompareReply](l, q))
+	l.clones.Compare(args, caller, answerer[wire.CompareReply](l, q))
 }
 
 // askDropCopy answers wire.AskDropCopy.
 func (l *loop) askDropCopy(q *request, args *wire.DropArgs) {
-	l.snapshots.Remove(l.caller(q, &args.Asker), args, q.once(), answerer[wire.DropReply](l, q))
+	l.clones.Remove(l.caller(q, &args.Asker), args, q.once(), answerer[wire.DropReply](l, q))
 }
 
 // askShare answers wire.AskShare.
 func (l *loop) askShare(q *request, args *wire.ShareArgs) {
-	l.snapshots.Share(&snapshot.ShareRequest{
+	l.clones.Share(&clone.ShareRequest{
 		Args:   args,
 		Once:   q.once(),
 		Answer: answerer[wire.ShareReply](l, q),

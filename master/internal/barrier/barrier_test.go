@@ -13,7 +13,7 @@ import (
 )
 
 // fixture has a barrier for the directories a and b, and a file outside them on which the mount has W. The tests of
-// package snapshot cover slow mounts, a slow changelog and leases.
+// package clone cover slow mounts, a slow changelog and leases.
 type fixture struct {
 	*pipelinetest.Host
 	set     *Set

@@ -1,4 +1,4 @@
-package snapshot
+package clone
 
 import (
 	"github.com/varvefs/varve/inode"
@@ -12,7 +12,7 @@ import (
 // removeStep is how many names one turn of the loop visits, and how many removals are in flight.
 const removeStep = 512
 
-// removal is a walk that removes a snapshot. A dry run first checks that all of the tree is unchanged and that the
+// removal is a walk that removes a clone. A dry run first checks that all of the tree is unchanged and that the
 // caller may remove it; with DropArgs.Part each inode is judged by itself instead. What changes during the walk is left
 // in either case.
 type removal struct {
@@ -37,7 +37,7 @@ type openDir struct {
 	cookie uint64
 }
 
-// Remove answers wire.AskDropCopy: it removes a tree that a snapshot has made.
+// Remove answers wire.AskDropCopy: it removes a tree that a clone has made.
 func (m *Manager) Remove(who *access.Caller, args *wire.DropArgs, once pipeline.Request, answer func(*wire.DropReply, error)) {
 	last, _ := once.Resume(m.st)
 	if res, ok := once.Executed(m.st); ok && res.Code == status.OK {
@@ -134,7 +134,7 @@ func (r *removal) next() bool {
 	return r.dryRun
 }
 
-// remove removes a name if its inode is as the snapshot made it and the caller may do so. A dry run only checks that.
+// remove removes a name if its inode is as the clone made it and the caller may do so. A dry run only checks that.
 func (r *removal) remove(at pipeline.Name, ino inode.Ino) {
 	m := r.m
 	a, _ := m.st.Attr(ino)

@@ -1,13 +1,13 @@
-// Package snapshot drives, on the leading master, the requests that share chunks between files: it takes snapshots,
-// removes them, and appends the chunks of one file to another. Package state does the copying.
+// Package clone drives, on the leading master, the requests that share chunks between files: it makes clones, removes
+// them, and appends the chunks of one file to another. Package state does the copying, by operations that are named
+// Snapshot. Package snapkeeper has the read-only snapshots.
 //
-// A snapshot of this package is what the manual calls a clone; package snapkeeper has the read-only ones. It begins
-// behind a barrier, and so has a tree as it is at one instant. The copy is then made in steps, between which other
-// requests are served, and at last it is linked into the tree. Clones are made one after the other.
+// A clone begins behind a barrier, and so has a tree as it is at one instant. The copy is then made in steps, between
+// which other requests are served, and at last it is linked into the tree. Clones are made one after the other.
 //
 // The master's loop owns the Manager: there is no lock. Its state is volatile; a new leader finds an unfinished copy in
 // the tree and continues it.
-package snapshot
+package clone
 
 import (
 	"log/slog"
@@ -44,7 +44,7 @@ type Quotas interface {
 	ReserveGrowth(c pipeline.Pending, ino inode.Ino, use inode.Usage) error
 }
 
-// Manager takes the snapshots of one state, for one term of leadership.
+// Manager makes the clones of one state, for one term of leadership.
 type Manager struct {
 	host     Host
 	st       *state.State
@@ -81,10 +81,10 @@ func New(host Host, st *state.State, barriers *barrier.Set, quotas Quotas, log *
 	return &Manager{host: host, st: st, barriers: barriers, quotas: quotas, log: log}
 }
 
-// Close abandons all snapshots when the master is deposed. Their tools ask the next leader.
+// Close abandons all clones when the master is deposed. Their tools ask the next leader.
 func (m *Manager) Close() { m.closed, m.current = true, nil }
 
-// Take answers wire.AskCopyTree: it takes a snapshot, after those that were requested earlier. check returns why the
+// Take answers wire.AskCopyTree: it makes a clone, after those that were requested earlier. check returns why the
 // request is no longer allowed, if so; it is asked before the copy begins, and before it is linked.
 func (m *Manager) Take(args *wire.CopyArgs, once pipeline.Request, check func() error, answer func(*wire.CopyReply, error)) {
 	r := &request{m: m, args: args, once: once, check: check, answer: answer, source: inode.Ino(args.Source)}
@@ -104,7 +104,7 @@ func (m *Manager) Take(args *wire.CopyArgs, once pipeline.Request, check func() 
 	m.Resume()
 }
 
-// Resume continues an unfinished copy, or starts the next snapshot. The loop calls it when it begins to serve, and when
+// Resume continues an unfinished copy, or starts the next clone. The loop calls it when it begins to serve, and when
 // the grace period ends.
 func (m *Manager) Resume() {
 	if _, copying := m.st.Copying(); copying {
@@ -134,7 +134,7 @@ func (m *Manager) Resume() {
 	r.quiesce()
 }
 
-// repeated answers a request whose snapshot exists already, because the first answer was lost with a leader.
+// repeated answers a request whose clone exists already, because the first answer was lost with a leader.
 func (r *request) repeated() bool {
 	m := r.m
 	ino, found := m.st.Lookup(inode.Ino(r.args.Parent), r.args.Name)
