@@ -23,6 +23,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/bench"
 	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/cmd/varve/internal/clients"
+	"github.com/varvefs/varve/cmd/varve/internal/clone"
 	"github.com/varvefs/varve/cmd/varve/internal/clusterkey"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/fileinfo"
@@ -38,7 +39,6 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/quota"
 	"github.com/varvefs/varve/cmd/varve/internal/salvage"
 	"github.com/varvefs/varve/cmd/varve/internal/snap"
-	"github.com/varvefs/varve/cmd/varve/internal/snapshot"
 	"github.com/varvefs/varve/cmd/varve/internal/ssdlogs"
 	"github.com/varvefs/varve/cmd/varve/internal/trash"
 	"github.com/varvefs/varve/cmd/varve/internal/up"
@@ -145,14 +145,14 @@ func root() *cobra.Command {
 		clients.Command(), clients.ExportsCommand(), clusterkey.Command(), operator.TLSCommand(), operator.EndSessionCommand())
 	group(c, "Files and directories:",
 		classes.Command(), attrs.GoalCommand(), attrs.FlagsCommand(), quota.Command(),
-		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.PathsCommand(), snapshot.Command(), snapshot.RemoveCommand())
+		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.PathsCommand(), clone.Command(), clone.RemoveCommand())
 	group(c, "Trash, snapshots and backups:",
 		trash.Command(), attrs.TrashTimeCommand(), snap.Command(), mirrors.Command(), mirrors.SendCommand(), mirrors.ReceiveCommand())
 	group(c, "Move in from MooseFS:", mirrors.ImportCommand())
 	group(c, "Lost and damaged data:",
 		operator.MissingCommand(), fileinfo.CheckCommand(), fileinfo.RepairCommand(), operator.UnknownCommand(), salvage.Command())
 	group(c, "Look inside and measure:", offline.InspectCommand(), bench.Command(), sampleCommand())
-	c.AddCommand(formerly("snapshot", snapshot.Command()), formerly("rmsnapshot", snapshot.RemoveCommand()))
+	c.AddCommand(formerly("snapshot", clone.Command()), formerly("rmsnapshot", clone.RemoveCommand()))
 	c.AddCommand(manCommand(), reloadCommand())
 	return c
 }

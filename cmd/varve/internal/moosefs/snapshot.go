@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/cmd/varve/internal/clone"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/cmd/varve/internal/snapshot"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 	"golang.org/x/sys/unix"
@@ -101,7 +101,7 @@ The copy is a clone, which can be changed. For read-only snapshots, see 'varve s
 		}
 		return err
 	})
-	snapshot.AddFlags(c, &args, "overwrite", "cp-mode", "preserve-links")
+	clone.AddFlags(c, &args, "overwrite", "cp-mode", "preserve-links")
 	return c
 }
 
@@ -115,20 +115,20 @@ func makeSnapshot(ctx context.Context, src, dst string, many bool, args wire.Cop
 	if _, err := os.Lstat(src); err != nil {
 		return fmt.Sprintf("%s: lstat error: %s", src, syscallText(err))
 	}
-	p, err := snapshot.PlaceOf(src, dst, many)
-	var none *snapshot.NoDirError
+	p, err := clone.PlaceOf(src, dst, many)
+	var none *clone.NoDirError
 	switch {
-	case errors.Is(err, snapshot.ErrManyCopies):
+	case errors.Is(err, clone.ErrManyCopies):
 		return manySources
-	case errors.Is(err, snapshot.ErrOtherDevice):
+	case errors.Is(err, clone.ErrOtherDevice):
 		return fmt.Sprintf("(%s,%s): both elements must be on the same device", dst, src)
 	case errors.As(err, &none):
 		return none.Error()
 	case err != nil:
 		return fmt.Sprintf("%s: stat error: %s", filepath.Dir(filepath.Clean(dst)), syscallText(err))
 	}
-	err = snapshot.Make(ctx, p, args)
-	if _, partly := errors.AsType[snapshot.LeftOutError](err); partly { // MooseFS leaves it out without an error
+	err = clone.Make(ctx, p, args)
+	if _, partly := errors.AsType[clone.LeftOutError](err); partly { // MooseFS leaves it out without an error
 		fmt.Fprintf(os.Stderr, "%s: %v\n", output.Printable(src), err)
 	} else if err != nil {
 		return fmt.Sprintf("%s->%s: %s", src, p, errnoText(err))
@@ -146,7 +146,7 @@ usage: mfsrmsnapshot [-f] PATH...
 		for _, path := range paths {
 			at, bad := filepath.Abs(path)
 			if bad == nil {
-				bad = snapshot.Remove(ctx, path, part)
+				bad = clone.Remove(ctx, path, part)
 			}
 			if bad == nil {
 				continue

@@ -1,5 +1,5 @@
-// Package snapshot implements 'varve clone' and 'varve rmclone'. Package moosefs shares their operations.
-package snapshot
+// Package clone implements 'varve clone' and 'varve rmclone'. Package moosefs shares their operations.
+package clone
 
 import (
 	"context"
