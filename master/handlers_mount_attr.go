@@ -216,7 +216,8 @@ func (l *loop) release(q *request, m *wire.Release) {
 		l.caps.Release(q.s.id, h.Ino, ^h.Rights)
 		if h.Open {
 			l.caps.Closed(q.s.id, h.Ino)
-			if l.holdsOrphan(q.s, h.Ino) || l.conflicts.Logged(h.Ino) { // a logged removal may be about to add the hold
+			// Another mount's removal may be about to add the hold. After one of its own, the mount releases again.
+			if l.holdsOrphan(q.s, h.Ino) || l.conflicts.Logged(h.Ino) && !l.conflicts.MarkedBy(h.Ino, q.s.id) {
 				orphans = append(orphans, h.Ino)
 			}
 		}

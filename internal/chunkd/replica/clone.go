@@ -47,7 +47,7 @@ func clone(h Host, m *wire.Clone) error {
 	return err
 }
 
-// cloneOn makes a clone and its origin, with one flush if it can.
+// cloneOn clones m.From to m.To on d, and stores the record m.Origin beside the clone, with one flush if it can.
 func cloneOn(d Disk, m *wire.Clone) error {
 	if has(d, NoteOf(m.To)) {
 		if err := d.Delete([]chunk.ID{NoteOf(m.To)}); err != nil {

@@ -96,7 +96,8 @@ func write(l *wal.Log, length time.Duration) {
 	}
 }
 
-// read reads the blocks of one region as a store does, and returns the hits.
+// read looks up one region's worth of blocks in the cache and returns the number of hits. Like a store, it offers
+// each missed block to the cache; then it waits until the cache is idle.
 func (s *server) read() (hits int) {
 	block := slices.Repeat([]byte{1}, ssdcache.BlockSize)
 	for n := range uint32(ssdcache.RegionSize / ssdcache.BlockSize) {

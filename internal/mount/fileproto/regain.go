@@ -56,6 +56,7 @@ func (f *Inode) regain() {
 		f.outdate()
 		*f.known, *f.attr = true, reply.Attr
 		f.attr.Version = 0
+		f.life.Learn(f.attr)
 	}
 }
 

@@ -102,6 +102,11 @@ func (l *Inode) KeptOpen() bool { return l.hold == heldForKernel || l.opens > l.
 // Unheld reports whether the inode has lost its last name and is not KeptOpen. The master then forgets this mount's W.
 func (l *Inode) Unheld() bool { return (l.Orphaned() || l.Trashed()) && !l.KeptOpen() }
 
+// MayBecomeUnheld reports whether the requests in flight can take all of so many names from the closed inode.
+func (l *Inode) MayBecomeUnheld(links uint32) bool {
+	return l.closing > 0 && uint32(l.closing) >= links
+}
+
 // MayOpen reports whether a program may open the inode. A closed orphan exists only for other mounts.
 func (l *Inode) MayOpen() bool {
 	return l.Reachable() || l.Orphaned() && (l.opens > 0 || l.hold == heldForKernel)

@@ -12,7 +12,7 @@ func (n *Inode) Settable() bool {
 	if !n.current(inode.W) || n.guarded() {
 		return false
 	}
-	if l := n.Life(); l.Unheld() || l.Closing() && n.Attr().Nlink <= 1 { // the master forgets W, or may be about to
+	if l := n.Life(); l.Unheld() || l.MayBecomeUnheld(n.Attr().Nlink) { // the master forgets W, or may be about to
 		return false
 	}
 	switch n.Attr().Kind {

@@ -71,7 +71,7 @@ type Writes interface {
 	SyncWrites(context.Context, []Unsynced) error
 }
 
-// Kernel is a cache whose programs can refer to an inode without opening it, as by a working directory or O_PATH.
+// Kernel asks the kernel whether a program refers to an inode that it has not opened, as by a working directory or O_PATH.
 type Kernel interface {
 	// Uses reports whether a program refers to the inode. Unless it is sure, the inode may only be cached.
 	Uses(inode.Ino) (uses, sure bool)

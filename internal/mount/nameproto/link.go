@@ -63,11 +63,12 @@ func (m *Mount) queueLink(c *Change, n, dir *Inode, name string) (out Entry, ok 
 	if !n.holds(n.beginLink) {
 		return out, false
 	}
-	now := m.Host.Wall()
+	var now int64
 	queued := dir.holds(func() bool {
 		if !dir.Changeable() || !dir.owner.Dir().Means(name, 0) {
 			return false
 		}
+		now = m.Host.Wall()
 		dir.queueName(name, n.Ino(), now, 1, 0)
 		dir.owner.Dir().lastLink = name
 		out.EntryTTL = dir.owner.Lend(name, n.Ino())

@@ -29,21 +29,21 @@ type Maker interface {
 type creation struct {
 	Change
 	dir   *Inode
-	req   wire.Make
+	req   *wire.Make
 	reply wire.EntryReply
 	maker Maker
 	shown Entry // by the answer
 }
 
-// Make creates an inode in a directory. An empty name makes a file without one.
+// Make creates an inode in a directory. An empty name makes a file without one. Make keeps req, and completes it.
 func (m *Mount) Make(ctx context.Context, dir *Inode, req *wire.Make, maker Maker) (Entry, error) {
 	if err := dir.LockName(ctx, req.Name); err != nil {
 		return Entry{}, err
 	}
 	defer dir.UnlockName(req.Name)
 	dir.claimDir(ctx, req.Name)
-	c := &creation{dir: dir, req: *req, maker: maker}
-	c.Req, c.Reply, c.req.Want = &c.req, &c.reply, m.Host.WantsW()
+	c := &creation{dir: dir, req: req, maker: maker}
+	c.Req, c.Reply, c.req.Want = req, &c.reply, m.Host.WantsW()
 	if req.Name != "" {
 		c.Names = []meta.Name{{Dir: dir.Ino(), Name: req.Name}}
 		if maker.Charge(ctx) {
@@ -68,7 +68,7 @@ func (m *Mount) Make(ctx context.Context, dir *Inode, req *wire.Make, maker Make
 
 // queue makes the creation async; false: it cannot be, and nothing has happened.
 func (c *creation) queue() (out Entry, ok bool) {
-	dir, req, host := c.dir, &c.req, c.dir.m.Host
+	dir, req, host := c.dir, c.req, c.dir.m.Host
 	if !host.Ready(true) {
 		return out, false
 	}
@@ -155,7 +155,7 @@ func (c *creation) install(k fileproto.Call, n *Inode, err error) {
 
 // installInode takes what the answer says of the new inode.
 func (c *creation) installInode(k fileproto.Call, n *Inode) {
-	req, r := &c.req, &c.reply
+	req, r := c.req, &c.reply
 	lost := n.Caps().Held() &^ r.Rights // after a lost connection, another mount may have found the inode first
 	asked := inode.Rights(0)
 	if req.Open || req.Want {

@@ -48,6 +48,12 @@ func (n *Inode) awaitSettled(ctx context.Context) error {
 	}
 }
 
+// endClosing ends a lifecycle.Inode.BeginClosing, for which opens may wait.
+func (n *Inode) endClosing() {
+	n.Life().EndClosing()
+	n.owner.Wake()
+}
+
 // HoldRemoved is AwaitOpenable for a caller that has found the inode by a name which it has lost since. The master then
 // holds the inode as if it had been open here before. status.Stale: the master has freed it.
 func (n *Inode) HoldRemoved(ctx context.Context) error {
@@ -61,8 +67,7 @@ func (n *Inode) HoldRemoved(ctx context.Context) error {
 		return nil
 	}
 	l.BeginClosing() // so that no Release overtakes the request
-	defer n.owner.Wake()
-	defer l.EndClosing()
+	defer n.endClosing()
 	m, ino := n.m, n.Ino()
 	var reply wire.AttrReply
 	return n.call(ctx, &wire.Hold{Ino: ino}, &reply, func(k fileproto.Call, err error) {

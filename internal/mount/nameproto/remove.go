@@ -113,8 +113,7 @@ func (v victim) end() {
 	}
 	v.n.locked(func() {
 		if l := v.n.Life(); !v.open {
-			l.EndClosing()
-			v.n.owner.Wake()
+			v.n.endClosing()
 		} else if l.InUse() && l.Opens() == 0 { // also if the change has failed, or has met another inode
 			v.n.ReleaseLater()
 		}
@@ -193,7 +192,9 @@ func (n *Inode) dropLink(now int64) {
 func (m *Mount) installVictim(c *Change, v victim, a *inode.Attr, held bool, err error) {
 	if v.n != nil && !c.Waits {
 		defer v.end()
+		defer v.n.locked(v.n.endClosing)
 		v.n.locked(func() {
+			v.n.Life().BeginClosing() // no Release may leave before the state says whether the trash has the file
 			if v.n.endAsync(c.Free); err != nil {
 				v.n.SetKnown(false)
 				v.n.Life().UnlinkRefused()

@@ -44,6 +44,10 @@ func (f *file) make(req *wire.Make) (*file, *open, error) {
 	_, err := f.m.proto.Make(forever, &f.proto, req, k)
 	if err == nil && f.m.w.plan.lives && f.m.connected != connected {
 		k.made.unsure = true // a known fault: the mount could not claim the file as open when it reconnected
+		if _, exists := f.m.w.truth.st.Attr(k.made.ino); !exists && !k.made.proto.Making() {
+			k.opened.close()
+			return nil, nil, status.Stale
+		}
 	}
 	f.m.w.countIf(errors.Is(err, status.Exists), collisions)
 	return k.made, k.opened, err

@@ -9,7 +9,7 @@ var rareLifeMutations = []aimed{
 		"internal/mount/nameproto/open.go", ".Trash > 0 && n.unsent()", ".Trash > 0 && n.Attr().Nlink <= 1 && n.unsent()"},
 		scenario("TestLastTwoNamesGoTogether")},
 	{mutation{"life-hold-after-release", "a removal holds an orphan for a mount that has released it", "master/handlers_mount_attr.go",
-		" || l.conflicts.Logged(h.Ino) {", " {"}, scenario("TestReleaseDuringAnotherMountsRemoval")},
+		"|| l.conflicts.Logged(h.Ino) &&", "|| false &&"}, scenario("TestReleaseDuringAnotherMountsRemoval")},
 	{mutation{"life-removed-not-published", "a deferred rename overtakes the writes of a file that is removed next",
 		"internal/mount/nameproto/syncmany.go", "return n.undelivered() && !", "return n.NeedsSync() && !"},
 		scenario("TestNamesFollowTheirBytes")},

@@ -7,8 +7,8 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
-// A new worker inherits cached pages without the capability R: outdated ones of a closed file, and valid ones of an
-// open file.
+// A new worker inherits cached pages without the capability R. Reads must still see another mount's writes: to a
+// closed file before the restart, and to an open file after it.
 func TestKeptPagesAcrossRestarts(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m, other := c.MountWith(t, rig.MountOptions{Program: program(t)}), c.Mount(t)
