@@ -27,10 +27,15 @@ TIME    ?= 30s
 # Long runs have fresh seeds, full sizes and bounds on latency.
 FULL    := VARVE_SEED=$(or $(VARVE_SEED),fresh) VARVE_LATENCY=1
 
+# $(call gotest,VARIABLES,TIMEOUT,PATTERN,PACKAGES,FLAGS) is the recipe of the targets that only run some tests, verbosely.
+# All but VARIABLES may be empty; PACKAGES is then ./test/suites/system.
+gotest   = $1 $(GOTEST) -count=1 $(if $5,$5 )$(if $2,-timeout $2 )-v $(if $3,-run '$3' )$(or $4,./test/suites/system)
+
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
 .PHONY: build package up needs quick test soak test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins limits sim scale scale-disk scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: power-cuts aged test-autofs full-masters snap-readers two-sites fairness
 
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -128,15 +133,12 @@ test-race: needs build
 
 # Cuts the power, breaks disks and lets them lie: every short sequence of changes with far more
 # crash states than "make test", and random runs for TIME. A failure prints how to replay it.
-torture:
-	VARVE_TORTURE=$(TIME) GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^(TestCrashEverywhere|TestCrashDuringReuse|TestCrashWithWAL|TestStorm)$$' ./segment
+torture: ; $(call gotest,VARVE_TORTURE=$(TIME) GOGC=300,0,^(TestCrashEverywhere|TestCrashDuringReuse|TestCrashWithWAL|TestStorm)$$,./segment)
 
 # Cuts the power of a simulated chunkserver with an SSD, from CUTS seeds, and lets each next start meet a mishap: an SSD
 # that is late, renamed, swapped, slow or of another size, other disks, other memory. It takes a minute for 1,000.
 CUTS    ?= 10000
-.PHONY: power-cuts
-power-cuts:
-	GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^TestPowerCuts$$' ./chunkd -power-cuts $(CUTS)
+power-cuts: ; $(call gotest,GOGC=300,0,^TestPowerCuts$$,./chunkd -power-cuts $(CUTS))
 
 # Runs whole clusters in simulation, one from each seed: masters that are elected, and clusters with
 # user data, in turn with credentials, erasure codes and disasters. A failure prints how to replay it.
@@ -144,15 +146,13 @@ power-cuts:
 FROM    ?= 1
 TO      ?= 2000
 SIM     ?= ./test/sim ./test/sim/data
-sim:
-	VARVE_SIM_FROM=$(FROM) VARVE_SIM_TO=$(TO) GOGC=400 $(GOTEST) -count=1 -timeout 0 -v -run '^TestSeeds$$' $(SIM)
+sim: ; $(call gotest,VARVE_SIM_FROM=$(FROM) VARVE_SIM_TO=$(TO) GOGC=400,0,^TestSeeds$$,$(SIM))
 
 # Fills a store on a simulated hard disk with SIZE of large files, and another with CHUNKS small chunks (0: leave it
 # out), and prints and checks what memory, starts, stops and checkpoints cost.
 SIZE    ?= 100GiB
 CHUNKS  ?= 1000000
-scale:
-	VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS) $(GOTEST) -count=1 -timeout 0 -v ./test/suites/scale
+scale: ; $(call gotest,VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS),0,,./test/suites/scale)
 
 # The same for a whole disk of 20 TB. No byte of payload is touched, so the store does not check the checksums of writes.
 scale-disk:
@@ -161,15 +161,12 @@ scale-disk:
 # Writes simulated disks of AGED over in four ways, and prints what that costs at each fill. LIVES=hdd/mixed chooses some;
 # VARVE_AGED_SEGMENT=64MiB gives the store the segments of releases up to 0.4.0.
 AGED    ?= 16GiB
-.PHONY: aged
-aged:
-	VARVE_AGED_SIZE=$(AGED) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLives$$/$(LIVES)' ./test/suites/scale
+aged: ; $(call gotest,VARVE_AGED_SIZE=$(AGED),0,^TestLives$$/$(LIVES),./test/suites/scale)
 
 # Placement alone, with 1,000 chunkservers of 12 disks in 25 racks and PLACED chunks: they register, and a rack is lost
 # and repaired. Prints decisions a second, the longest call and memory. 100 million chunks need 3 GiB.
 PLACED  ?= 100000000
-scale-placement:
-	VARVE_PLACEMENT_CHUNKS=$(PLACED) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLossOfRack$$' ./master/placement
+scale-placement: ; $(call gotest,VARVE_PLACEMENT_CHUNKS=$(PLACED),0,^TestLossOfRack$$,./master/placement)
 
 # Hands stores of each release to this version, which is killed again and again, and back to 0.2.0: ROUNDS times a
 # store alone, and once the chunkserver of a cluster.
@@ -183,24 +180,18 @@ upgrades: needs
 	$(FULL) $(GOTEST) -count=1 -p 1 -timeout 1h -run '^Test(Upgrade|UpgradeToClusterNetwork|SnapsWithReleasedMounts|Takeover.*)$$' ./test/suites/ha ./test/suites/system
 
 # Mounts on demand through autofs, whose package must be installed and whose kernel module must be loaded.
-.PHONY: test-autofs
-test-autofs: needs
-	VARVE_AUTOFS=1 $(GOTEST) -count=1 -v -run '^TestAutofs$$' ./test/suites/system
+test-autofs: needs ; $(call gotest,VARVE_AUTOFS=1,,^TestAutofs$$)
 
 # Fills small clusters, adds a chunkserver, and measures what rebalancing moves.
-test-balance: needs
-	$(FULL) VARVE_BALANCE=1 $(GOTEST) -count=1 -v -run '^TestRebalancing$$' ./test/suites/system
+test-balance: needs ; $(call gotest,$(FULL) VARVE_BALANCE=1,,^TestRebalancing$$)
 
 # Fills three masters with files, each in a cgroup of MASTER_MIB; as root. They must refuse more and live through images,
 # a failover and a restart, and take files again after a purge. Prints their peaks of memory.
 MASTER_MIB ?= 1024
-.PHONY: full-masters
-full-masters: needs
-	VARVE_MASTER_MIB=$(MASTER_MIB) $(GOTEST) -count=1 -timeout 2h -v -run '^TestMastersInCgroups$$' ./test/suites/system
+full-masters: needs ; $(call gotest,VARVE_MASTER_MIB=$(MASTER_MIB),2h,^TestMastersInCgroups$$)
 
 # Compares the exports with those of a real MooseFS 3, whose packages must be installed. REWRITE=1 records its answers.
-test-exports: needs
-	VARVE_MOOSEFS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestExportsAsMooseFS$$' ./test/suites/system
+test-exports: needs ; $(call gotest,VARVE_MOOSEFS=1,30m,^TestExportsAsMooseFS$$)
 
 # Moves a real MooseFS while it changes and the importer is killed; as root. It is the one that is installed, or the one
 # whose programs are in the directory MOOSEFS. RUN selects tests.
@@ -316,28 +307,21 @@ bench-failover: build needs
 	bin/takeover --table bin/failover.jsonl
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
-drains: needs
-	$(FULL) VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/suites/system
+drains: needs ; $(call gotest,$(FULL) VARVE_DRAINS=1,30m,^TestDrainsUnderTorment$$)
 
 # Loses chunkservers under ec(4,2), with Go's source tree, a file of 4 GiB and PostgreSQL, which must be installed.
-stripes: needs
-	$(FULL) VARVE_STRIPES=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestErasureCoding' ./test/suites/system
+stripes: needs ; $(call gotest,$(FULL) VARVE_STRIPES=1,60m,^TestErasureCoding)
 
 # Takes snapshots of PostgreSQL under pgbench and of two writing mounts while leaders are killed, and checks each one;
 # VARVE_ROUNDS says how many. Then it tries the manual's recipes for backups. PostgreSQL and restic must be installed.
-.PHONY: snap-readers
-snap-readers: needs
-	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/suites/system
+snap-readers: needs ; $(call gotest,$(FULL) VARVE_SNAP_READERS=1,60m,^TestSnaps(Of|With))
 
 # Mirrors git, PostgreSQL under pgbench and a disk image over 50 ms, switches the first site off, and follows the manual
 # to the second site and back. PostgreSQL must be installed.
-.PHONY: two-sites
-two-sites: needs
-	$(FULL) VARVE_TWO_SITES=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestTwoSites' ./test/suites/system
+two-sites: needs ; $(call gotest,$(FULL) VARVE_TWO_SITES=1,30m,^TestTwoSites)
 
 # Changes the cluster key three times under load, on hosts with files of their own that fail meanwhile.
-rekey: needs
-	$(FULL) VARVE_REKEY=1 $(GOTEST) -count=1 -timeout 15m -v -run '^TestKeyChangeOnManyHosts$$' ./test/suites/system
+rekey: needs ; $(call gotest,$(FULL) VARVE_REKEY=1,15m,^TestKeyChangeOnManyHosts$$)
 
 # Runs the tools as random users on random trees, against the ordinary commands on twins of them. A failure prints
 # how to replay it. VARVE_PROGRAM names another binary to test.
@@ -347,14 +331,11 @@ twins: needs
 # Tries the limits of docs/reference/limits.md across a failover and beside another tenant, and prints how long that has
 # waited. ROWS=locks tries some of them. It needs an idle machine with 4 GiB of free memory.
 ROWS    ?=
-limits:
-	VARVE_LATENCY=1 VARVE_LIMITS=1 $(GOTEST) -count=1 -p 1 -timeout 30m -v -run '^TestLimits$$/$(ROWS)' ./master ./chunkd
+limits: ; $(call gotest,VARVE_LATENCY=1 VARVE_LIMITS=1,30m,^TestLimits$$/$(ROWS),./master ./chunkd,-p 1)
 
 # Measures what twenty busy mounts cost another, and how closely the limits of a credential are met. The rows wait_* of
 # bench-hdd do the former for disks.
-.PHONY: fairness
-fairness: needs
-	VARVE_LATENCY=1 VARVE_FAIRNESS=1 $(GOTEST) -count=1 -timeout 20m -v ./test/suites/fairness
+fairness: needs ; $(call gotest,VARVE_LATENCY=1 VARVE_FAIRNESS=1,20m,,./test/suites/fairness)
 
 # Runs every fuzz target for TIME each.
 fuzz:
