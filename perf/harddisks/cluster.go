@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -116,25 +117,16 @@ func (c *cluster) endServer(n int, signal syscall.Signal) error {
 	return c.awaitDisks(len(c.disks) - c.Options.Disks)
 }
 
-func (c *cluster) awaitDisks(want int) error {
-	return c.await(fmt.Sprintf("%d disks serve", want), func() (bool, error) {
-		n, err := c.system.ReadyDisks()
-		return n == want, err
-	})
+func (c *cluster) patience() time.Duration {
+	return time.Duration(c.Options.Slow * float64(5*time.Minute))
 }
 
-// await asks until the answer is yes, without an error.
+func (c *cluster) awaitDisks(want int) error {
+	return systems.AwaitDisks(context.Background(), c.patience(), want, c.system.ReadyDisks)
+}
+
 func (c *cluster) await(what string, holds func() (bool, error)) error {
-	patience := time.Duration(c.Options.Slow * float64(5*time.Minute))
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		ok, err := holds()
-		if ok && err == nil {
-			return nil
-		}
-		if time.Since(began) > patience {
-			return errors.Join(fmt.Errorf("waited %v until %s", patience, what), err)
-		}
-	}
+	return systems.Await(context.Background(), c.patience(), what, holds)
 }
 
 func (c *cluster) mount(dir string) error {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/perf"
+	"github.com/varvefs/varve/perf/internal/systems"
 	"github.com/varvefs/varve/test/rig/lan"
 )
 
@@ -85,7 +86,7 @@ func (c *client) runCold(script string) (time.Duration, error) {
 		return 0, err
 	}
 	took, err := c.run(script)
-	return took, errors.Join(err, runOn(c.host, exec.Command("sync", mountPoint)), c.unmount(), c.cluster.evict())
+	return took, errors.Join(err, runOn(c.host, exec.Command("sync", mountPoint)), c.unmount(), systems.Evict(c.cluster.dir))
 }
 
 // shell runs a script of rows.go in dir. The shell takes the time, so that its own start does not count.

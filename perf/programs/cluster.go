@@ -2,22 +2,15 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/perf/internal/systems"
 	"github.com/varvefs/varve/test/rig/lan"
 )
-
-const chunkservers = 3
 
 // cluster is a network with one host for all servers. Both systems keep two copies by default.
 type cluster struct {
@@ -54,20 +47,11 @@ func (c *cluster) start(ctx context.Context) (err error) {
 	if c.host, err = c.boot(ctx, "servers", systems.Address); err != nil {
 		return err
 	}
-	if err := c.launch(c.system.Master()); err != nil {
-		return err
+	if err := systems.Start(ctx, c.system, c.dir, c.launch, c.readyDisks); err != nil {
+		return fmt.Errorf("%s does not start: %w", c.name, err)
 	}
-	if err := c.awaitDisks(ctx, 0); err != nil {
-		return err
-	}
-	for n := range chunkservers {
-		disk := fmt.Sprint(c.dir, "/disks/", n)
-		if err := errors.Join(os.MkdirAll(disk, 0o755), c.launch(c.system.Chunkserver(n, []string{disk}))); err != nil {
-			return err
-		}
-	}
-	if err := c.awaitDisks(ctx, chunkservers); err != nil || c.admit == nil {
-		return err
+	if c.admit == nil {
+		return nil
 	}
 	return runOn(c.host, c.admit)
 }
@@ -81,10 +65,7 @@ func (c *cluster) boot(ctx context.Context, name, addr string) (*lan.Host, error
 	return h, err
 }
 
-func (c *cluster) launch(daemon *exec.Cmd, err error) error {
-	if err != nil {
-		return err
-	}
+func (c *cluster) launch(daemon *exec.Cmd) error {
 	c.daemons.Go(func() {
 		if err := runOn(c.host, daemon); err != nil && c.host.Root() != "" { // the host is still on
 			fmt.Fprintln(os.Stderr, err)
@@ -93,34 +74,9 @@ func (c *cluster) launch(daemon *exec.Cmd, err error) error {
 	return nil
 }
 
-func (c *cluster) awaitDisks(ctx context.Context, want int) error {
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		var n int
-		err := c.host.Do(func() (err error) { n, err = c.system.ReadyDisks(); return err })
-		if err == nil && n == want {
-			return nil
-		}
-		if ctx.Err() != nil || time.Since(began) > time.Minute {
-			return errors.Join(fmt.Errorf("%s does not start: %d of %d disks serve", c.name, n, want), err)
-		}
-	}
-}
-
-// evict drops the chunks from the page cache. The programs themselves stay in it.
-func (c *cluster) evict() error {
-	unix.Sync()
-	return filepath.WalkDir(c.dir+"/disks", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
-			return err
-		}
-		f, err := os.Open(path)
-		if errors.Is(err, fs.ErrNotExist) { // the chunkserver has just removed it
-			return nil
-		} else if err != nil {
-			return err
-		}
-		return errors.Join(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
-	})
+func (c *cluster) readyDisks() (n int, err error) {
+	err = c.host.Do(func() (err error) { n, err = c.system.ReadyDisks(); return err })
+	return n, err
 }
 
 func (c *cluster) close() {

@@ -1,14 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -17,7 +16,7 @@ import (
 	"github.com/varvefs/varve/test/rig/s3client"
 )
 
-const chunkservers, endpoint, bucket = 3, "127.0.0.1:7070", "/bucket"
+const endpoint, bucket = "127.0.0.1:7070", "/bucket"
 
 var client = s3client.Client{
 	URL: "http://" + endpoint, User: "bench", Secret: "benchmark",
@@ -76,46 +75,18 @@ func run(cmd *exec.Cmd) error {
 	return err
 }
 
-func launch(daemon *exec.Cmd, err error) error {
-	if err != nil {
-		return err
-	}
-	return daemon.Start()
-}
-
-func await(cond func() error) (err error) {
-	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(100 * time.Millisecond) {
-		if err = cond(); err == nil {
-			break
-		}
-	}
-	return err
-}
-
 func (s *site) start() error {
 	network := "mount -t proc proc /proc && ip link set lo up && ip address add " + systems.Address + "/24 dev lo"
-	err := errors.Join(os.MkdirAll(s.dir, 0o755), run(exec.Command("sh", "-c", network)), launch(s.system.Master()), s.awaitDisks(0))
-	for n := 0; n < chunkservers && err == nil; n++ {
-		disk := fmt.Sprint(*scratch, "/disks/", n)
-		err = errors.Join(os.MkdirAll(disk, 0o755), launch(s.system.Chunkserver(n, []string{disk})))
-	}
-	if err != nil {
+	if err := errors.Join(os.MkdirAll(s.dir, 0o755), run(exec.Command("sh", "-c", network))); err != nil {
 		return err
 	}
-	if err := errors.Join(s.awaitDisks(chunkservers), s.open()); err != nil {
+	if err := systems.Start(context.Background(), s.system, *scratch, (*exec.Cmd).Start, s.system.ReadyDisks); err != nil {
+		return err
+	}
+	if err := s.open(); err != nil {
 		return err
 	}
 	return errors.Join(run(s.noTrash), client.Put(bucket, nil, nil))
-}
-
-func (s *site) awaitDisks(want int) error {
-	return await(func() error {
-		n, err := s.system.ReadyDisks()
-		if err == nil && n != want {
-			return fmt.Errorf("%d of %d disks serve", n, want)
-		}
-		return err
-	})
 }
 
 // open mounts, and starts the gateway.
@@ -128,9 +99,9 @@ func (s *site) open() error {
 	if err := s.gateway.Start(); err != nil {
 		return err
 	}
-	return await(func() error {
+	return systems.Await(context.Background(), time.Minute, "the gateway answers", func() (bool, error) {
 		_, _, err := client.Get("/")
-		return err
+		return true, err
 	})
 }
 
@@ -140,19 +111,5 @@ func (s *site) cool() error {
 	if err := run(exec.Command("umount", s.dir)); err != nil {
 		return err
 	}
-	unix.Sync()
-	return errors.Join(filepath.WalkDir(*scratch+"/disks", evict), s.open())
-}
-
-func evict(path string, entry fs.DirEntry, err error) error {
-	if err != nil || !entry.Type().IsRegular() {
-		return err
-	}
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) { // the chunkserver has just removed it
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return errors.Join(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
+	return errors.Join(systems.Evict(*scratch), s.open())
 }

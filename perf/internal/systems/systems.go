@@ -1,5 +1,5 @@
-// Package systems has the commands with which the suites in perf start and mount a cluster of Varve or of MooseFS.
-// The caller runs them in a network namespace of its own. The package has no state.
+// Package systems has the commands and steps with which the suites in perf start and mount a cluster of Varve or of
+// MooseFS. The caller runs them in a network namespace of its own. The package has no state.
 package systems
 
 import (
