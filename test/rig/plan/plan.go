@@ -1,7 +1,7 @@
 // Package plan builds the six-machine deployment of docs/operating/deployment.md with test/rig/testbed: two masters, a
 // metalogger, two chunkservers and a client, each a host of test/rig/lan. They start from the files in packaging/: the
 // configuration, /etc/hosts, and the command lines of the systemd units. The client has nothing but a credential; tools
-// run on a seventh host, Operator. test/suites/ha injects faults into the deployment; perf/oldway measures it. A Plan
+// run on a seventh host, Operator. test/suites/ha injects faults into the deployment; perf/takeover measures it. A Plan
 // belongs to one goroutine.
 package plan
 
