@@ -33,6 +33,7 @@ func (mt *mount) fallSilent(m *Master) {
 
 func patientConfig(t *testing.T) Config {
 	cfg := testConfig(t, t.TempDir())
+	cfg.keepWriters = false
 	cfg.SessionLease, cfg.SessionKeep = time.Minute, 0
 	return cfg
 }

@@ -60,7 +60,7 @@ func (h chunkHost) LogFor(session uint64, op state.Op, done func(state.Result, e
 
 func (h chunkHost) RevokeWrite(ino inode.Ino) {
 	for _, holder := range h.l.caps.Holders(nil, ino, 0, inode.W) {
-		if s := h.l.sessions[holder.Session]; !s.mayBeCutOff(h.l) { // the caller asks again
+		if s := h.l.sessions[holder.Session]; !s.mayBeCutOff(h.l) && !h.l.cfg.keepWriters { // the caller asks again
 			h.l.caps.Revoke(nil, s.id, ino, inode.R|inode.D)
 		}
 	}

@@ -81,6 +81,7 @@ type Config struct {
 	historyEvery time.Duration // between two times that they are saved and fetched; default: as they need it. For tests
 	clockSkew    time.Duration // of the wall clock at the start. For tests
 	keepAttached bool          // a connected session never expires. For tests with short leases on a busy machine
+	keepWriters  bool          // no repair revokes W. For tests whose mounts would return it without committing
 
 	// UserName and GroupName name owners in the status, and must not block; "", or nil: the number stands for itself.
 	UserName, GroupName func(id uint32) string

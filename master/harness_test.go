@@ -37,7 +37,7 @@ func testConfig(t *testing.T, dir string) Config {
 		Dir: dir, Key: testKey, Name: "test", Version: "test", Light: true,
 		ClientAddr: "127.0.0.1:0", ServerAddr: "127.0.0.1:0",
 		SessionLease: 2 * time.Second, SessionKeep: 4 * time.Second,
-		RepairDelay: 200 * time.Millisecond, ServerWait: 3 * time.Second, Beat: 100 * time.Millisecond,
+		RepairDelay: 200 * time.Millisecond, ServerWait: 3 * time.Second, Beat: 100 * time.Millisecond, keepWriters: true,
 		Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})),
 	}
 }

@@ -356,7 +356,9 @@ func TestTrouble(t *testing.T) {
 
 func TestWriterOfAShortChunkIsAskedToPause(t *testing.T) {
 	t.Parallel()
-	m, servers := cluster(t, testConfig(t, t.TempDir()), 3)
+	cfg := testConfig(t, t.TempDir())
+	cfg.keepWriters = false
+	m, servers := cluster(t, cfg, 3)
 	a := newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "x")
