@@ -19,7 +19,7 @@ SEGMENT ?= 4MiB
 # Packages without real disks, sockets or mounts.
 PURE    := . ./chunk ./inode ./status ./codec ./conf ./wire ./master/state ./master/image ./master/placement ./master/locks
 # Slow ones among them in which no goroutines meet, but in TestViews. Only test-race gives them to the race detector.
-SERIAL  := . ./wire ./master/state ./master/placement
+SERIAL  := . ./wire ./master/state ./master/placement ./fuse/internal/isize
 # The tests of the client in which most goroutines meet. All of them would take the race detector ten minutes.
 RACING  := Storm|Early|Appenders|Beside|Between|ManyMakers|Loss|AtAnyMoment|SuccessorReplays|MasterRestart|NamesAreCoherent|TestLocks
 TIME    ?= 30s
@@ -110,7 +110,7 @@ test quick: export RAPID_SEED = 1
 test-packages:
 	VARVE_PROGRAM=$(abspath $(BIN)) $(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
 test-racing:
-	$(GORACE) -vet=off -short $(filter-out $(SERIAL),$(PURE)) ./fuse/internal/...
+	$(GORACE) -vet=off -short $(filter-out $(SERIAL),$(PURE) $(patsubst %/,./%,$(wildcard fuse/internal/*/)))
 	$(GORACE) -vet=off -short -run '^TestViews$$' ./master/state
 	$(GORACE) -vet=off -short -run '$(RACING)' ./client
 
