@@ -210,8 +210,7 @@ func (u *fileUser) writeTo(f *open) {
 	}
 }
 
-// close is close(2), which does not wait for a few bytes.
 func (u *fileUser) close(f *open) {
-	u.opened, f.flushed = slices.DeleteFunc(u.opened, func(other *open) bool { return other == f }), f.data.Stamp()
+	u.opened = slices.DeleteFunc(u.opened, func(other *open) bool { return other == f })
 	f.close()
 }

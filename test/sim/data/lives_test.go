@@ -27,9 +27,6 @@ func (f *file) create(name string, async bool) *open {
 	return u.opened[0]
 }
 
-// closeLightly is close(2) that sends nothing.
-func (f *open) closeLightly() { (&fileUser{mount: f.m}).close(f) }
-
 // The master forgets W with the last hold of a removed file, so the Release must not overtake the writes.
 func TestReleaseOfATrashedFile(t *testing.T) {
 	for _, closedFirst := range []bool{true, false} { // before the master has answered the removal
@@ -41,7 +38,7 @@ func TestReleaseOfATrashedFile(t *testing.T) {
 					a.settle()
 				}
 				f.mustWrite(0)
-				f.closeLightly()
+				f.close()
 				w.require(closedFirst == (f.life.State() == lifecycle.MaybeFreed), "the close precedes the answer")
 				a.settle()
 				w.require(f.life.Trashed() && f.data.Undelivered(), "the trash lacks the writes")
@@ -63,14 +60,14 @@ func (f *file) unwritten(name string) *open {
 func TestReleaseDuringARemovalToTheTrash(t *testing.T) {
 	playLives(t, true, func(w *world, a, _ *file) {
 		a.step(func() {
-			a.create("n2", false).closeLightly()
+			a.create("n2", false).close()
 			a.unlink("n2", false) // the first removal waits for the changelog more often
 			f := a.unwritten("n1")
 			w.plan.log = 20 * seed.Ms
 			a.m.Go(func() { a.unlink("n1", false) })
 			w.Sleep(seed.Ms)
 			f.mustWrite(0)
-			f.closeLightly()
+			f.close()
 			w.require(f.life.Linked() && f.life.InUse(), "the master is to hold the file, and has not answered")
 			w.must("release", a.m.proto.Release(false))
 		})
@@ -84,7 +81,7 @@ func TestLastTwoNamesGoTogether(t *testing.T) {
 			f := a.unwritten("n1")
 			a.link("n2", f.ino, false)
 			f.mustWrite(0)
-			f.closeLightly()
+			f.close()
 			w.plan.log = 20 * seed.Ms
 			a.m.Go(func() { a.unlink("n1", false) })
 			a.unlink("n2", false)
@@ -99,7 +96,7 @@ func TestReleaseDuringAnotherMountsRemoval(t *testing.T) {
 	playLives(t, false, func(w *world, a, b *file) {
 		var f *open
 		a.step(func() {
-			a.create("n2", false).closeLightly()
+			a.create("n2", false).close()
 			a.unlink("n2", false) // the first removal waits for the changelog more often
 			f = a.unwritten("n1")
 		})
@@ -108,7 +105,7 @@ func TestReleaseDuringAnotherMountsRemoval(t *testing.T) {
 		w.passUntil("the mount has given the file up", func() bool { return f.caps.Held() == 0 && f.caps.Revocations() == 0 })
 		a.step(func() {
 			w.Sleep(seed.Ms)
-			f.closeLightly()
+			f.close()
 			w.require(w.truth.attr(f.ino).Nlink == 1 && f.life.InUse(), "the removal is being logged")
 			w.must("release", a.m.proto.Release(false))
 		})
@@ -127,7 +124,7 @@ func TestOrphanDroppedByTheKernel(t *testing.T) {
 			f.references++
 			a.unlink("n1", false)
 			w.plan.disk = 300 * seed.Ms
-			f.closeLightly()
+			f.close()
 		})
 		w.passUntil("the kernel keeps the orphan", func() bool { return w.stats.Lives[keptForKernel] > 0 })
 		f.references--
@@ -152,7 +149,7 @@ func TestReconnectWithAReleasedOrphan(t *testing.T) {
 		a.step(func() {
 			f.mustWrite(0)
 			a.unlink("n1", false)
-			f.closeLightly()
+			f.close()
 			w.must("release", a.m.proto.Release(false))
 			w.require(!f.life.InUse() && f.data.Undelivered(), "the released orphan has unsent writes")
 			a.m.ses.Conn().Close()
@@ -169,7 +166,7 @@ func TestReconnectWithAReleasedOrphan(t *testing.T) {
 func TestOpenFileOfACreateThatOvertakes(t *testing.T) {
 	playLives(t, false, func(w *world, a, b *file) {
 		a.step(func() {
-			a.create("n2", false).closeLightly()
+			a.create("n2", false).close()
 			a.unlink("n2", false) // the first removal waits for the changelog more often
 			w.require(a.claim(), "the mount has W")
 			a.caps.Use(inode.W) // a revocation waits
@@ -184,7 +181,7 @@ func TestOpenFileOfACreateThatOvertakes(t *testing.T) {
 			_, named := w.truth.st.Lookup(a.ino, "n1")
 			w.require(!named, "the removal has come last")
 			w.must("read", f.look(0, pageSize))
-			f.closeLightly()
+			f.close()
 		})
 	})
 }
@@ -205,7 +202,7 @@ func TestNamesFollowTheirBytes(t *testing.T) {
 			a.step(func() {
 				f := a.create("n1", true)
 				publish(f.file)
-				f.closeLightly()
+				f.close()
 				a.settle()
 			})
 			w.require(w.stats.Lives[namesPublished] == i+1, "the name shows writes")

@@ -107,6 +107,7 @@ func (f *open) close() {
 		return
 	}
 	f.proto.EndHold()
+	f.flushed = f.data.Stamp() // close(2) does not wait for a few bytes
 	f.proto.Close(f.late)
 	f.m.w.Notef("%s: closes file %d: %+v", f.m.host, f.ino, f.life)
 	f.setAside()

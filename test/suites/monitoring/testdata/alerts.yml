@@ -1,5 +1,5 @@
 # Each alert with figures that make it fire, and a moment before that.
-rule_files: [../../../packaging/monitoring/varve-rules.yml]
+rule_files: [../../../../packaging/monitoring/varve-rules.yml]
 evaluation_interval: 1m
 tests:
   - interval: 1m
