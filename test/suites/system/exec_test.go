@@ -33,7 +33,7 @@ func TestExecWithOpenFiles(t *testing.T) {
 		}
 	case <-time.After(latency.Bound(30 * time.Second)):
 		for _, pid := range mounts {
-			syscall.Kill(pid, syscall.SIGKILL) // otherwise the test could not end
+			_ = syscall.Kill(pid, syscall.SIGKILL) // otherwise the test could not end
 		}
 		t.Fatal("it hangs")
 	}
