@@ -129,8 +129,11 @@ func TestMappingsAcrossCrash(t *testing.T) {
 			t.Errorf("fsync over a lost page: %v", err)
 		}
 	}
-	kept := stored(t, m.Dir+"/kept")
-	must(t, m.AwaitLog(m.Dir+"/taken"), m.Crash(), kept.Sync())
+	must(t, m.AwaitLog(m.Dir+"/taken"))
+	kept, store := mapFile(t, m.Dir+"/kept")
+	stopWorker(t, m) // the kernel may send a dirty page at any time
+	store()
+	must(t, m.Crash(), kept.Sync())
 	if got, err := os.ReadFile(c.Mount(t) + "/kept"); string(got) != "\x00\x00\x00" {
 		t.Errorf("another mount reads %q: %v", got, err)
 	}
