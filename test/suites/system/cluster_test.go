@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/test/rig/ports"
 	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/test/rig/seeds"
 	"github.com/varvefs/varve/test/rig/testbed"
@@ -70,6 +71,9 @@ func newCluster(t *testing.T, args ...string) *cluster {
 	}
 	c := &cluster{bed, t, filepath.Join(t.TempDir(), "mnt"), args}
 	c.must(os.Mkdir(c.Dir, 0o700))
+	// Not the usual ports: only another 'varve up' heeds the claims on those.
+	own := fmt.Appendf(nil, `{"clients": %q, "chunkservers": %q, "http": %q}`, ports.Free(t), ports.Free(t), ports.Free(t))
+	c.must(os.WriteFile(filepath.Join(c.Dir, "ports.json"), own, 0o600))
 	t.Cleanup(func() {
 		if c.Supervisor != nil {
 			c.down()
