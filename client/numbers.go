@@ -16,7 +16,7 @@ const (
 // numbers are the inode numbers that the master has reserved for this session. They are guarded by early.mu.
 type numbers struct {
 	left   []inode.Ino
-	lot    int   // so many were asked for last
+	lot    int   // so many were asked for last; after the answer, so many came: fewer if the masters lack memory
 	asked  int64 // monotonic: when
 	asking bool  // a Reserve is in work
 }
@@ -71,7 +71,7 @@ func (e *asyncOps) reserve(count int) {
 	if e.c.ses.ID() != session {
 		return
 	}
-	e.numbers.left = append(e.numbers.left, reply.Inos...)
+	e.numbers.left, e.numbers.lot = append(e.numbers.left, reply.Inos...), len(reply.Inos)
 }
 
 // disown forgets the numbers: the master may not know them as this session's. It

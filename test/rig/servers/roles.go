@@ -90,7 +90,7 @@ type masterRole struct {
 func (r *masterRole) start(log *slog.Logger) (*master.Master, error) {
 	return master.Start(master.Config{
 		Dir: r.Dir, Key: []byte(Key), ClientAddr: r.ClientAddr, ServerAddr: r.ServerAddr, Name: "m1", Log: log,
-		SessionLease: r.SessionLease, SessionKeep: r.SessionKeep, Capabilities: r.Capabilities,
+		SessionLease: r.SessionLease, SessionKeep: r.SessionKeep, Capabilities: r.Capabilities, MemoryLimit: r.MemoryLimit,
 		RepairDelay: r.RepairDelay, TrashTime: r.Trash,
 		Beat: beat, StripeDelay: r.StripeDelay, Light: r.Light,
 	})

@@ -41,6 +41,7 @@ type Options struct {
 	SessionLease time.Duration // default 5 s
 	SessionKeep  time.Duration // as in master.Config
 	Capabilities int           // as in master.Config
+	MemoryLimit  uint64        // as in master.Config, for a master in this process
 	RepairDelay  time.Duration // default 2 s
 	StripeDelay  time.Duration // as in master.Config
 	Trash        time.Duration // how long removed files are kept; default: not at all

@@ -41,10 +41,7 @@ func TestMasterMemoryLimit(t *testing.T) {
 	room, files := freeInodes(), 0
 	for ; files <= 2*room; files++ {
 		err := os.WriteFile(name(files), []byte(name(files)), 0o644)
-		// On a busy machine the master may refuse early, but must then accept files again.
-		if errors.Is(err, unix.ENOSPC) && files < room/2 {
-			c.until(time.Minute, "there is room", func() bool { err = os.WriteFile(name(files), []byte(name(files)), 0o644); return err == nil })
-		} else if errors.Is(err, unix.ENOSPC) {
+		if errors.Is(err, unix.ENOSPC) {
 			break
 		}
 		c.must(err)
