@@ -9,10 +9,12 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/rig/process"
 )
 
 // These tests keep files open on a mount that does not answer. They are not parallel: a child of another test would
@@ -132,7 +134,10 @@ func TestMappingsAcrossCrash(t *testing.T) {
 	must(t, m.AwaitLog(m.Dir+"/taken"))
 	kept, store := mapFile(t, m.Dir+"/kept")
 	stopWorker(t, m) // the kernel may send a dirty page at any time
-	store()
+	stuck := time.AfterFunc(process.Patience, func() { _ = m.Crash() })
+	if store(); !stuck.Stop() {
+		t.Fatal("the store has waited for the stopped worker: the kernel has dropped the mapped page")
+	}
 	must(t, m.Crash(), kept.Sync())
 	if got, err := os.ReadFile(c.Mount(t) + "/kept"); string(got) != "\x00\x00\x00" {
 		t.Errorf("another mount reads %q: %v", got, err)
