@@ -10,10 +10,14 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// checkW returns an error unless a session holds W on a file.
+// checkW returns an error unless a session holds W on a file that exists. W outlasts an orphan that goes with the
+// session of its last holder.
 func (l *loop) checkW(s *session, ino inode.Ino) error {
 	if l.caps.Held(ino, s.id)&inode.W == 0 {
 		return status.Errorf(status.NoLease, "inode %d: capability W is not held", ino)
+	}
+	if _, exists := l.st.Attr(ino); !exists {
+		return status.Errorf(status.Stale, "inode %d", ino)
 	}
 	return nil
 }

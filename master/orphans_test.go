@@ -54,6 +54,18 @@ func TestRemoveOfAnUnknownInodeCountsAsOpen(t *testing.T) {
 	b.fails(&wire.GetAttr{Ino: g.Ino}, status.Stale)
 }
 
+// A mount that still delivers its writes to an orphan hears that it is gone, and does not wait for chunkservers.
+func TestLeaseOnAFreedOrphan(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	a, b := newMount(t, m).keepAlive(), newMount(t, m)
+	f := b.mkfile(inode.Root, "f")
+	b.set(func() { b.open[f.Ino] = true })
+	b.must(&wire.Remove{Parent: inode.Root, Name: "f", Ino: f.Ino, Open: true}, nil)
+	a.must(&wire.Acquire{Ino: f.Ino, Rights: inode.W}, nil)
+	b.must(&wire.SessionClose{}, nil)
+	a.fails(&wire.Lease{Ino: f.Ino, Count: 1}, status.Stale)
+}
+
 func TestTmpfile(t *testing.T) {
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	a := newMount(t, m).keepAlive()
