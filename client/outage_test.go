@@ -79,6 +79,52 @@ func TestLongOutage(t *testing.T) {
 	}
 }
 
+// A mode that waits for a Commit does not undo the chmod of another mount, and the bytes are written all the same.
+func TestOldModeAfterAnOutage(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	cl.StopMaster()
+	cl.Options.SessionLease, cl.Options.SessionKeep = time.Second, 0
+	cl.StartMaster()
+	p := startProxy(t, cl.ClientAddr)
+	a := cl.connect(func(c *Config) { c.Masters, c.MaxDirty = []string{p.ln.Addr().String()}, time.Hour })
+	b := cl.connect(nil)
+	chmod := func(c *Client, f *File, mode uint32) {
+		_, err := c.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: mode})
+		noError(t, err)
+	}
+	changed, seen := create(t, a, "changed"), create(t, a, "seen")
+	for _, f := range []*File{changed, seen} {
+		defer f.Close()
+		write(t, f, []byte("old"), 0)
+		noError(t, f.Sync(bg, false), a.async.drain(bg))
+		write(t, f, []byte(" new"), 3)
+		chmod(a, f, 0o666)
+	}
+	p.part(true)
+	chmod(b, changed, 0o600)
+	theirs := open(t, b, "seen")
+	read(t, theirs, 0, 10)
+	noError(t, theirs.Close())
+	p.heal()
+
+	for name, want := range map[string]struct {
+		f    *File
+		mode uint32
+	}{"changed": {changed, 0o600}, "seen": {seen, 0o666}} {
+		if err := want.f.Sync(bg, false); (err == nil) != (want.f == seen) {
+			t.Errorf("sync of %s: %v", name, err)
+		}
+		for _, c := range []*Client{a, b} {
+			f := open(t, c, name)
+			got, err := c.GetAttr(bg, f.Ino())
+			if data := read(t, f, 0, 10); err != nil || got.Attr.Mode != want.mode || string(data) != "old new" {
+				t.Errorf("%s has %q and mode %o, want %o: %v", name, data, got.Attr.Mode, want.mode, err)
+			}
+			noError(t, f.Close())
+		}
+	}
+}
+
 // Mounts go on when their root comes back from the trash, though not with another directory of its name.
 func TestRootIsRestored(t *testing.T) {
 	cl := startCluster(t, 1, false)

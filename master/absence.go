@@ -20,7 +20,6 @@ const (
 
 // absence is what the loop keeps for a session about its own silence and that of others.
 type absence struct {
-	outages   outages
 	inherited state.Outage       // from former leaders
 	yielded   map[inode.Ino]bool // files on which it has lost a lock while it was absent
 	looked    time.Time          // see yieldToWaiters
@@ -52,12 +51,12 @@ func (s *session) checkSilent(l *loop, silent time.Duration) {
 
 // logReturn reports whether q has to wait until the changelog says that an expired session is back. Before that the
 // mount must use no capability, since a new leader would not wait for it.
-func (s *session) logReturn(l *loop, q *request) bool {
+func (s *session) logReturn(l *loop, q *request, m *wire.SessionOpen) bool {
 	if !s.expiring && state.ExpiredAt(l.st, s.id) == 0 {
 		return false
 	}
 	s.seen = l.now
-	l.log1(s.expiryOp(l, false), func(_ state.Result, err error) {
+	l.log1(s.expiryOp(l, false, state.AsyncOp{Seq: m.LastSeq, Time: m.LastTime}), func(_ state.Result, err error) {
 		if err != nil {
 			l.refuse(q, err)
 			return
@@ -68,9 +67,12 @@ func (s *session) logReturn(l *loop, q *request) bool {
 }
 
 // expiryOp is an entry that changes nothing while a master does not know state.SessionExpiry.
-func (s *session) expiryOp(l *loop, expired bool) state.Op {
-	if s.tracked(l) || l.mastersHave(wire.LongSessions) || state.ExpiredAt(l.st, s.id) != 0 {
-		return &state.SessionExpiry{ID: s.id, Expired: expired}
+func (s *session) expiryOp(l *loop, expired bool, last state.AsyncOp) state.Op {
+	switch op := (state.SessionExpiry{ID: s.id, Expired: expired}); {
+	case state.HasOutages(l.st, s.id), l.mastersHave(wire.Release7):
+		return &state.SessionOutage{SessionExpiry: op, Last: last}
+	case s.tracked(l), l.mastersHave(wire.LongSessions), state.ExpiredAt(l.st, s.id) != 0:
+		return &op
 	}
 	return &state.Commit{}
 }

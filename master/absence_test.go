@@ -1,6 +1,7 @@
 package master
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -142,6 +143,53 @@ func (mt *mount) back(m *Master, held ...wire.Held) *mount {
 		mt.t.Fatal(err)
 	}
 	return next
+}
+
+// Another mount's change counts whenever it comes before the old operation, and by whatever clock.
+func TestOvertakenJustAfterTheReturn(t *testing.T) {
+	t.Parallel()
+	for _, failover := range []bool{false, true} {
+		cfg := patientConfig(t)
+		m := startMaster(t, cfg)
+		a, b := newMount(t, m), newMount(t, m)
+		theirs, own := a.mkfile(inode.Root, "theirs").Ino, a.mkfile(inode.Root, "own").Ino
+		early := wire.Early{Time: time.Now().UnixNano()}
+		a.fallSilent(m)
+		a = a.back(m)
+		b.must(&wire.SetAttr{Ino: theirs, Valid: wire.SetMode, Mode: 0o700, Early: wire.Early{Time: early.Time - 1}}, nil)
+		b.must(&wire.SessionClose{}, nil)
+		a.must(&wire.SetXattr{Ino: own, Name: "user.a", Queued: early.Time}, nil)
+		a.must(&wire.SetXattr{Ino: theirs, Name: "user.new"}, nil)
+		if failover {
+			a = a.back(nextLeader(t, m, cfg))
+		}
+		a.fails(&wire.SetAttr{Ino: theirs, Valid: wire.SetMode, Mode: 0o777, Early: early}, status.Exists)
+		a.must(&wire.SetAttr{Ino: own, Valid: wire.SetMode, Mode: 0o777, Early: early}, nil)
+	}
+}
+
+// A change that is on its way to the changelog counts, too.
+func TestOvertakenAtTheSameMoment(t *testing.T) {
+	t.Parallel()
+	m := startMaster(t, patientConfig(t))
+	a, b := newMount(t, m), newMount(t, m)
+	var inos []inode.Ino
+	for i := range 50 {
+		inos = append(inos, a.mkfile(inode.Root, strconv.Itoa(i)).Ino)
+	}
+	early := wire.Early{Time: time.Now().UnixNano()}
+	a.fallSilent(m)
+	a = a.back(m)
+	for _, ino := range inos {
+		later := b.start(&wire.SetAttr{Ino: ino, Valid: wire.SetMode, Mode: 0o700}, &wire.AttrReply{})
+		err := a.call(&wire.SetAttr{Ino: ino, Valid: wire.SetMode, Mode: 0o777, Early: early}, nil)
+		if theirs := <-later; theirs != nil {
+			t.Fatal(theirs)
+		}
+		if mode := ofLoop(m, func(l *loop) uint32 { return l.attr(ino).Mode }); mode != 0o700 {
+			t.Fatalf("the mode is %o after an older chmod, which gave %v", mode, err)
+		}
+	}
 }
 
 // An operation is judged by what has happened since the first outage after it was queued, and by nothing before.

@@ -188,6 +188,9 @@ func (l *loop) acquired(q *request, m *wire.Acquire) {
 		}
 	}
 	reply.Unchanged = l.caps.Unchanged(q.s.id, &reply.Attr)
+	if overtaken := q.s.overtakenSince(l, state.AsyncOp{Seq: math.MaxUint64, Time: m.Set}); overtaken != nil {
+		reply.Overtaken = overtaken(m.Ino)
+	}
 	l.reply(q, reply)
 }
 

@@ -108,7 +108,6 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 	}
 	s.summary.narrowed, s.summary.looked = l.now, l.now
 	s.inherited = state.OutageOf(l.st, s.id)
-	s.outages.expire(s.inherited.Expired)
 	if info.Credential != "" {
 		s.root, s.confinement = info.Root, l.confine.Join(s.id, info.Credential, confinedMount{l, s})
 	}
@@ -197,7 +196,7 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	if m.Successor && s.fencePredecessor(l, q, m) {
 		return
 	}
-	if s.logReturn(l, q) {
+	if s.logReturn(l, q, m) {
 		return
 	}
 	s.followRoot(l)
@@ -216,7 +215,6 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		l.nameUnsynced(s)
 	}
 	s.filesNamed = m.Finish
-	s.noteOvertaken(l, m.Held)
 	if m.Lapsed > 0 && !s.tracked(l) && l.mastersHave(wire.LongSessions) {
 		l.log1(&state.SessionExpiry{ID: s.id}, nil) // it is about to be tracked, and this answer may be lost
 	}
@@ -444,7 +442,7 @@ func (l *loop) logExpiry(s *session) {
 	}
 	s.expiring = true
 	seen := s.seen
-	l.log1(s.expiryOp(l, true), func(_ state.Result, err error) {
+	l.log1(s.expiryOp(l, true, state.AsyncOp{}), func(_ state.Result, err error) {
 		s.expiring = false
 		if err == nil && s.seen.Equal(seen) && !s.gone() {
 			l.expire(s)
@@ -459,7 +457,6 @@ func (l *loop) expire(s *session) {
 		l.caps.Inherit(s.id, s.tracked(l) && s.inherited.Lost&state.LostWrite == 0)
 	}
 	s.state, s.conn = sessionExpired, nil
-	s.outages.expire(cmp.Or(state.ExpiredAt(l.st, s.id), l.wall()))
 	l.quota.EndSession(s.id)
 	l.caps.DropUnlisted(s.id)
 	l.caps.SeizeRevoked(s.id)

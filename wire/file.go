@@ -33,6 +33,8 @@ type AttrReply struct {
 	Opened bool
 	// Unchanged answers Acquire: no mount has changed the file since this one lost inode.SharedW. With Release5, too.
 	Unchanged bool
+	// Overtaken answers Acquire.Set: another mount has changed the inode while this one was cut off. With Release7.
+	Overtaken bool
 	AsOf
 }
 
@@ -46,6 +48,9 @@ func (m *AttrReply) Fields(c *codec.Codec) {
 		c.Bool(&m.Unchanged)
 	}
 	m.fields(c)
+	if has(c, Release7) {
+		c.Bool(&m.Overtaken)
+	}
 }
 
 // What a SetAttr sets: see package inode. SetSubtree goes with SetGoal and SetTrash: everything below, too.
@@ -201,6 +206,8 @@ type Acquire struct {
 	Attempt uint64
 	// IfFree asks for W on a file only if no other mount holds or awaits a capability on it. With the feature Release6.
 	IfFree bool
+	// Set is when the mount has set attributes that it could not commit before it lost W, or 0. With the feature Release7.
+	Set int64
 }
 
 func (*Acquire) Kind() Kind { return KindAcquire }
@@ -212,6 +219,9 @@ func (m *Acquire) Fields(c *codec.Codec) {
 	}
 	if has(c, Release6) {
 		c.Bool(&m.IfFree)
+	}
+	if has(c, Release7) {
+		c.I64(&m.Set)
 	}
 }
 

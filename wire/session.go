@@ -43,6 +43,10 @@ type SessionOpen struct {
 	Finish bool
 	// Mode names the slower modes of the mount, for status. With the feature Release7.
 	Mode string
+	// LastSeq and LastTime are the mount's last request ID and its clock, if its lease has run out. It has made no async
+	// operation since, so one up to either of them may be older than changes of other mounts. With the feature Release7.
+	LastSeq  uint64
+	LastTime int64
 }
 
 // MaxHeldLocks is how many locks a SessionOpen or its reply has room for, beside the rest.
@@ -113,6 +117,8 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 	if has(c, Release7) {
 		c.Bool(&m.Finish)
 		c.Str(&m.Mode, maxText)
+		c.U64(&m.LastSeq)
+		c.I64(&m.LastTime)
 	}
 }
 

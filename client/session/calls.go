@@ -156,6 +156,14 @@ func (s *Session) Number(m wire.Message) {
 	s.core.Number(m.(reconnect.Change))
 }
 
+// date is reconnect.Machine.Date.
+func (s *Session) date(open *wire.SessionOpen, now time.Duration) {
+	wall := s.WallTime()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.core.Date(open, now, wall)
+}
+
 // Mark returns a number greater than that of every call made so far: the reply
 // to a call with a smaller one may speak of capabilities given back before.
 func (s *Session) Mark() uint64 {

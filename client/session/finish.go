@@ -60,7 +60,7 @@ func Finish(ctx context.Context, cfg Config, left Left, refused func(wire.Messag
 func finishOn(ctx context.Context, cfg Config, conn *link.Conn, left *Left, refused func(wire.Message, error)) error {
 	open := &wire.SessionOpen{
 		Session: left.Session, Try: uint64(time.Now().UnixNano()), Host: cfg.Host, Mount: cfg.Mount, Path: cfg.Path, Held: left.Held,
-		Finish: true,
+		Finish: true, LastSeq: unnumbered + uint64(len(left.Changes)),
 	}
 	switch err := conn.Call(ctx, open, nil, nil); {
 	case status.CodeOf(err) == status.Stale, status.CodeOf(err) == status.LockedOut && left.OwnKey:

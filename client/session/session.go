@@ -478,7 +478,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn, epoch uint64) err
 		s.owner.Describe(open)
 	}
 	sent := clock.Boot()
-	open.Lapsed = s.core.Lapsed(sent)
+	s.date(open, sent)
 	done, refused := make(chan error, 1), false
 	conn.Start(open, nil, func(r *link.Reply) {
 		var reply wire.SessionReply

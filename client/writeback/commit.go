@@ -268,6 +268,17 @@ func (f *File) TakeSets() (intents []int, times bool) {
 	return intents, f.news != none
 }
 
+// Since is no later than the first change that no Commit has told.
+func (f *File) Since() int64 { return f.since }
+
+// DropSets forgets the attributes that were set here, as a failure, and returns which they were. kill: the Commit still
+// clears suid, sgid and capabilities.
+func (f *File) DropSets() (sets uint32, kill bool) {
+	sets, f.sets = f.sets, 0
+	f.Fail(status.Errorf(status.IO, "inode %d: another mount has changed its attributes while this one was cut off", f.ino))
+	return sets, f.kill
+}
+
 // Intend notes the intent of what is left for the Commit.
 func (f *File) Intend(intent int) { f.intents = append(f.intents, intent) }
 

@@ -64,6 +64,9 @@ func (o *SetAttr) apply(s *State, e *Entry, r *Result) {
 	if o.Valid&inode.SetTrash != 0 {
 		s.setTrash(slot, o.Trash)
 	}
+	if o.Valid != inode.SetAtime|inode.SetCtime { // else the file was only read
+		s.mounts.outages.noteChange(slot)
+	}
 	s.touch(slot)
 	s.follow(slot)
 }

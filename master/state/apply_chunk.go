@@ -63,6 +63,7 @@ func (o *Lease) apply(s *State, e *Entry, r *Result) {
 	r.Ino = o.Ino
 	SnapsOf(s).save(slot)
 	s.altered(slot)
+	s.mounts.outages.noteChange(slot) // the writer may die before its Commit
 	r.Chunks = make([]ChunkSlot, 0, o.Count)
 	old := s.weigh(slot)
 	for i := o.First; i-o.First < o.Count; i++ {
@@ -223,6 +224,9 @@ func (f *CommitFile) apply(s *State, e *Entry, r *Result) status.Code {
 		s.noteWeight(slot, old)
 		return status.OK
 	}
+	if e.Session != 0 { // a recovery only completes what the Lease has begun
+		s.mounts.outages.noteChange(slot)
+	}
 	shrunk := f.Size < n.size
 	s.setSize(slot, f.Size)
 	if shrunk {
@@ -259,6 +263,7 @@ func (f *CommitFile) set(s *State, slot uint32) {
 	}
 	if seen {
 		s.touch(slot)
+		s.mounts.outages.noteChange(slot)
 	}
 }
 

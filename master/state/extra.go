@@ -9,7 +9,7 @@ import (
 )
 
 // The flags that users set (inode.Extra) are among what inodes share: they take no memory where there are none.
-// They lie above the high bits of the generation, which nothing has ever reached.
+// They lie above the high bits of the generation (outages.go).
 
 const (
 	extraShift = 24

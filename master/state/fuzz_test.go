@@ -27,6 +27,7 @@ func someOps() []Op {
 		&LeaseDrop{1, 2}, &ReassignLease{1},
 		&SessionOpen{"host", "/mnt", "/", true},
 		&SessionClose{1}, &SessionExpiry{1, true}, &SessionRoot{1, 2}, &SessionLoss{1, LostLock},
+		&SessionOutage{SessionExpiry{1, true}, AsyncOp{2, 3}},
 		&Summarize{Summary{1, Locked, inode.Filter{5}, []Listed{{2, inode.W}}}, false},
 		&ReleaseHold{[]inode.Ino{1, 2}},
 		&ServerSeen{1, "addr", "labels"},

@@ -51,6 +51,7 @@ func (s *State) newInode(slot uint32, kind inode.Kind, perm uint32, now int64) u
 		s.head.others++
 	}
 	SnapsOf(s).born(slot)
+	s.mounts.outages.noteChange(slot)
 	return slot
 }
 
@@ -107,6 +108,7 @@ func (s *State) changed(slot uint32, now int64) *inodeRec {
 	n := s.edit(slot)
 	n.ctime = now
 	s.touch(slot)
+	s.mounts.outages.noteChange(slot)
 	return n
 }
 

@@ -30,6 +30,7 @@ type mountTables struct {
 	watched pairs[inode.Ino, inode.Ino]
 
 	summaries summaries
+	outages   outages
 }
 
 func (t *mountTables) tables() []named {
@@ -45,6 +46,7 @@ func (t *mountTables) closed(session uint64) {
 	t.lost.drop(session)
 	t.roots.drop(session)
 	t.summaries.drop(session)
+	t.outages.drop(session)
 }
 
 // SessionExpiry notes that the lease of a session has run out, or that its mount is back. An expired session uses no

@@ -50,6 +50,7 @@ var ops = [...]func() Op{
 	OpSetLimits:     emptyOp[SetLimits],
 	OpMaintain:      emptyOp[Maintain],
 	OpSessionExpiry: emptyOp[SessionExpiry],
+	OpSessionOutage: emptyOp[SessionOutage],
 	OpSessionRoot:   emptyOp[SessionRoot],
 	OpSessionLoss:   emptyOp[SessionLoss],
 	OpSummarize:     emptyOp[Summarize],

@@ -189,6 +189,7 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 		"commit2":     x.commit,
 		"open":        x.open,
 		"close":       x.close,
+		"outage":      x.outage,
 		"release":     x.release,
 		"reload":      x.reload,
 		"quota":       x.setQuota,
@@ -409,6 +410,11 @@ func (x *machine) close(t *rapid.T) {
 	o := &SessionClose{ID: x.session(t)}
 	r := x.apply(t, 0, o)
 	x.agree(t, o, &r, x.m.closeSession(o.ID))
+}
+
+// outage makes changes raise the versions of inodes, which must have no other effect.
+func (x *machine) outage(t *rapid.T) {
+	x.apply(t, 0, &SessionOutage{SessionExpiry: SessionExpiry{x.session(t), rapid.Bool().Draw(t, "expired")}})
 }
 
 func (x *machine) release(t *rapid.T) {

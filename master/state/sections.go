@@ -77,6 +77,8 @@ func sectionsOf(s *State) (list []section) {
 	tables(ifUsed, s.stripes.tables()...)
 	tables(ifUsed, s.mounts.tables()...)
 	add(ifUsed, sectionSummaries, listOf(&s.mounts.summaries, (*Summary).Fields, func(a, b Summary) bool { return a.Session < b.Session }))
+	add(ifUsed, sectionOutages, listOf(&s.mounts.outages.list, (*outage).Fields, outage.precedes))
+	add(ifUsed, sectionOutages+".clock", single(&s.mounts.outages.clock, (*outageClock).fields, func(k *outageClock) bool { return k.now == 0 }))
 	add(byField, sectionSessions, sessionRecords(s))
 	add(ifUsed, "commands", listOf(&s.commands, commandFields, func(a, b *Command) bool { return a.Session <= b.Session }))
 	add(byField, sectionServers, listOf(&s.servers, (*ServerInfo).Fields, func(a, b ServerInfo) bool { return a.ID < b.ID }))

@@ -135,6 +135,7 @@ func (s *State) Apply(e *Entry) Result {
 	s.head.time = e.Time
 	if e.Seq == 0 {
 		e.Op.apply(s, e, r)
+		s.raiseVersions(e.Session)
 		if k := e.Checkpoint; k != nil && s.session(k.Session) != nil {
 			s.commands.record(k, r)
 		}
@@ -159,6 +160,7 @@ func (s *State) Apply(e *Entry) Result {
 	}
 	ses.forget(e.Done)
 	e.Op.apply(s, e, r)
+	s.raiseVersions(e.Session)
 	ses.remember(reply{
 		seq: e.Seq, ino: r.Ino, gone: r.Gone, codes: r.Codes, count: r.Count, code: r.Code, orphan: r.Orphan,
 	})

@@ -19,6 +19,9 @@ func (f *Inode) regain() {
 	var num uint64
 	losses := 0
 	req := &wire.Acquire{Ino: f.ino, Rights: inode.W, Attempt: f.owner.Attempt(true)}
+	if sets, _ := d.Local(); sets != 0 {
+		req.Set = f.m.Host.Wall() - (f.m.Host.Now() - d.Since())
+	}
 	err := f.call(life, req, &reply, func(k Call, err error) {
 		if err != nil {
 			return
@@ -47,9 +50,12 @@ func (f *Inode) regain() {
 	case !f.caps.May(inode.W) || reply.Rights&inode.W == 0: // the answer to a revocation does not wait for this file
 		f.awaitRetry(life, answers, retryMost)
 	case !f.caps.Fresh(num) || losses != d.Losses(): // W came with another reply: other mounts may have written before
-	case *f.known && reply.Attr.Gen < f.attr.Gen: // the answer to another change has come since
+	case *f.known && reply.Attr.Gen < f.attr.Gen, d.Setting(): // the answer to another change has come since, or is due
 		f.awaitRetry(life, answers, retryMost)
 	case f.regained(&reply, there):
+		if reply.Overtaken {
+			f.dropSets(&reply.Attr)
+		}
 		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
 		f.owner.Observe(Regained, nil)
 	default:
@@ -58,6 +64,18 @@ func (f *Inode) regain() {
 		f.attr.Version = 0
 		f.life.Learn(f.attr)
 	}
+}
+
+// dropSets gives up the mode, owner and access time that were set here before W was lost, since they would undo another
+// mount's change. The file's bytes are still written.
+func (f *Inode) dropSets(master *inode.Attr) {
+	f.m.Log.Warn("attributes that were set here are dropped: another mount has changed the file while this one was cut off",
+		"inode", uint64(f.ino))
+	sets, kill := f.data.DropSets()
+	if f.attr.Take(sets, master); kill {
+		f.attr.Kill(true)
+	}
+	f.owner.Learned(true)
 }
 
 // denied gives up the dirty data of a file whose lost W the master refuses to grant again. The data counts as lost,

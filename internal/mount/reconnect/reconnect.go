@@ -26,7 +26,7 @@ const MaxHeld = 65000
 
 // Machine is the state of one mount's session. K is the owner's type for requests, and C that for connections. The zero
 // Machine has no session. Calls and the connection need the owner's lock. The atomic fields need none, nor do the
-// methods that use only them: Open, Opened, Expire, Renew, Left and Lapsed.
+// methods that use only them: Open, Opened, Expire, Renew and Left.
 type Machine[K any, C comparable] struct {
 	ID    atomic.Uint64 // of the session; 0: there is none
 	Epoch atomic.Uint64 // of the master that last granted the session

@@ -25,12 +25,15 @@ func (m *Machine[K, C]) Open() *wire.SessionOpen {
 	}
 }
 
-// Lapsed returns how long ago the session lease expired, or 0 if it has not, for SessionOpen.Lapsed.
-func (m *Machine[K, C]) Lapsed(now time.Duration) time.Duration {
+// Date completes a SessionOpen that is about to be sent, if the session lease has expired. wall is the clock of the
+// files. It needs the owner's lock.
+func (m *Machine[K, C]) Date(open *wire.SessionOpen, now time.Duration, wall int64) {
 	if left := m.Left(now); m.ID.Load() != 0 && left <= 0 {
-		return max(-left, 1)
+		open.Lapsed, open.LastSeq, open.LastTime = max(-left, 1), m.lastSeq, wall
+		if open.Successor { // its predecessor's request IDs are below the nanoseconds since boot
+			open.LastSeq = uint64(now)
+		}
 	}
-	return 0
 }
 
 // Pauses between two attempts to reach a master.

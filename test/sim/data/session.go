@@ -163,7 +163,8 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 		return nil, status.Errorf(status.NotLeader, "%s", addr)
 	}
 	open := m.ses.Open()
-	open.Host, open.Mount, open.Held, open.Lapsed = m.host.name, "/mnt", m.held(), m.ses.Lapsed(time.Duration(w.Now))
+	open.Host, open.Mount, open.Held = m.host.name, "/mnt", m.held()
+	m.ses.Date(open, time.Duration(w.Now), w.wall().UnixNano())
 	if m.ses.Summarizes(who.Epoch, c.Features()) {
 		m.summarize(open)
 	}

@@ -31,10 +31,16 @@ var sessionMutations = []aimed{
 		scenario("TestMountLearnsOfALostLock")},
 	{mutation{"reconnect-done-early", "the master may forget the outcome of a change that will be sent again", resending,
 		"c.OnceOf().Done = m.doneSeq", "c.OnceOf().Done = m.lastSeq - 1"}, credentials},
-	{mutation{"overtaken-by-itself", "a mount's own change of a file has its queued operations refused", "master/overtaken.go",
-		"> expired && !own", "> expired && (true || own)"}, named("./master", "TestNotOvertaken")},
-	{mutation{"overtaken-looked-at", "an old removal deletes a written file at which its mount has looked since", "master/overtaken.go",
-		"own := !removes &&", "own := (true || removes) &&"}, named("./master", "TestOvertakenInTwoOutages")},
-	{mutation{"overtaken-outage-before", "an old removal deletes what was written in the outage before the last", "master/overtaken.go",
-		"return o.expiries[i]", "return o.last()"}, named("./master", "TestOvertakenInTwoOutages")},
+	{mutation{"overtaken-by-itself", "a mount's own change of a file has its queued operations refused", outages,
+		"return o.own[0]", "continue"}, named("./master", "TestNotOvertaken")},
+	{mutation{"overtaken-hidden", "a mount's own change of a file hides another mount's", outages,
+		"if overtaken(own[:i+1], version) {", "if false {"}, named("./master/state", "TestOvertakenModel")},
+	{mutation{"overtaken-outage-before", "an old removal deletes what was written in the outage before the last", outages,
+		"overtaken(own[:i+1], uint32(", "overtaken(own, uint32("}, named("./master", "TestOvertakenInTwoOutages")},
+	{mutation{"overtaken-not-applied", "an old chmod undoes one that is on its way to the changelog", "master/overtaken.go",
+		"if l.conflicts.MarkedByOthers(ino, c.s.id) {", "if false {"}, named("./master", "TestOvertakenAtTheSameMoment")},
+	{mutation{"overtaken-commit", "an old chmod that waits for a Commit undoes another mount's", "internal/mount/fileproto/regain.go",
+		"if reply.Overtaken {", "if false {"}, named("./client", "TestOldModeAfterAnOutage")},
 }
+
+const outages = "master/state/outages.go"
