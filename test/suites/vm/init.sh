@@ -4,7 +4,6 @@
 export PATH=/usr/sbin:/bin GOMAXPROCS=2 VARVE_VM=1
 mkdir -p /proc /sys /dev /tmp /var/tmp /run /var/lib/nfs/sm /var/lib/nfs/sm.bak /var/lib/nfs/v4recovery /var/lib/nfs/rpc_pipefs
 ln -s /run /var/run
-ln -s /proc/self/mounts /etc/mtab
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
@@ -30,6 +29,8 @@ echo "Linux $(uname -rm), $(nproc) processors, pages of $(awk '/^KernelPageSize/
 case $preemption in '' | *'(full)'*) ;; *) echo 'preempt=full is not in force'; poweroff -f ;; esac
 
 . /settings
+# The NFS tools need mtab. The newer fusermount3 of arm64 would update it with options that BusyBox's mount lacks.
+[ "$ARCH" = arm64 ] || ln -s /proc/self/mounts /etc/mtab
 only=$RUN
 failed=
 usual='IO|TwoMounts|Names|CallsMeetRemovals|RenameBeside.*|UnusualCalls|Rights|FileHandles|GenerationOfRoot|SnapDir|L(ost|ocal)Locks'
