@@ -161,7 +161,7 @@ func (d *fileData) look(pressed, crowded bool) writeback.Need {
 		}
 		return writeback.NeedTime
 	}
-	if n.proto.Making() && d.Pending() {
+	if n.proto.Async.Making && d.Pending() {
 		return writeback.NeedTime
 	}
 	now := n.c.now()

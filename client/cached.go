@@ -33,7 +33,7 @@ func (n *node) noteActive() {
 	if n.caps.Held() != 0 && !n.granted.Load() {
 		n.granted.Store(true)
 	}
-	active := n.proto.Async() || reconnect.MustName(wire.Held{Rights: n.caps.Held(), Open: n.life.InUse()})
+	active := n.proto.Async.Any() || reconnect.MustName(wire.Held{Rights: n.caps.Held(), Open: n.life.InUse()})
 	switch {
 	case n.pins.Load() == 0: // the reply to a call that was given up; eviction may be reading n.active
 		if active {
@@ -93,7 +93,7 @@ func (t *table) cached() (inos []inode.Ino) {
 	t.mu.Unlock()
 	for _, n := range all {
 		n.mu.Lock()
-		if n.caps.Held() != 0 && !n.proto.Making() { // the master would revoke what it does not know
+		if n.caps.Held() != 0 && !n.proto.Async.Making { // the master would revoke what it does not know
 			inos = append(inos, n.ino)
 		}
 		n.mu.Unlock()

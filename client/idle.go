@@ -70,7 +70,7 @@ func (e *asyncOps) idle() (list []returning) {
 
 // idle says whether W is held for nothing. crowded: so many are watched that closed files do not wait. mu is held.
 func (n *node) idle(crowded bool) bool {
-	if !n.holdsW() || n.caps.Shared() || n.proto.Async() || n.caps.Used(inode.W) || n.caps.Revocations() > 0 {
+	if !n.holdsW() || n.caps.Shared() || n.proto.Async.Any() || n.caps.Used(inode.W) || n.caps.Revocations() > 0 {
 		return false
 	}
 	if d := n.data; d != nil && d.gaveUp {

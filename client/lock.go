@@ -50,7 +50,7 @@ func (c *Client) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) 
 func (n *node) neverLocked() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.proto.Making() && n.can(inode.W)
+	return n.proto.Async.Making && n.can(inode.W)
 }
 
 // lock is Lock with the fence of a File, or nil.

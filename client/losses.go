@@ -112,7 +112,7 @@ func (c *Client) nameLosses() {
 			n.loss.state = lossReported
 		}
 		lost := n.life.Reachable() && (n.loss.unreported() || n.dirty() && n.data.Pending())
-		unlogged, making := n.saved.unlogged, n.proto.Making()
+		unlogged, making := n.saved.unlogged, n.proto.Async.Making
 		n.mu.Unlock()
 		if !lost && !unlogged {
 			continue

@@ -29,7 +29,7 @@ func (n nodeOwner) Wait(done <-chan struct{}, limit time.Duration) {
 
 func (n nodeOwner) Presence() fileproto.Presence {
 	return fileproto.Presence{
-		Making: n.proto.Making(), Async: n.proto.Async(), Setting: n.proto.Setting(), Dir: n.dir != nil,
+		Dir:    n.dir != nil,
 		Closed: n.life.Opens() == 0 || n.c.finishing(), Paced: n.data != nil && n.data.memory.waiting.Load() > 0,
 	}
 }
@@ -62,7 +62,7 @@ func (n nodeOwner) Attempt(again bool) uint64 {
 func (n nodeOwner) Owes() bool { return n.data.bill.owes() }
 
 func (n nodeOwner) Composing() {
-	if n.proto.Setting() {
+	if n.proto.Async.Setting() {
 		n.enqueueSets() // this Commit may overtake the line
 	}
 }

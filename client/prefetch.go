@@ -295,7 +295,7 @@ func (c *Client) fetchW(ctx context.Context, ino inode.Ino) {
 		}
 		return
 	}
-	if !n.proto.Removable(false) || n.proto.Making() || n.phase(inode.W) != caps.Absent {
+	if !n.proto.Removable(false) || n.proto.Async.Making || n.phase(inode.W) != caps.Absent {
 		return
 	}
 	if got, _ := n.proto.AcquireIfFree(ctx); got {

@@ -24,7 +24,7 @@ func (c *Client) fetchXattrs(ctx context.Context, ino inode.Ino) {
 	}
 	defer n.unpin()
 	n.mu.Lock()
-	logged := !n.proto.Async() && (n.data == nil || !n.data.Undelivered())
+	logged := !n.proto.Async.Any() && (n.data == nil || !n.data.Undelivered())
 	useful, edits := logged && n.listsXattrs(), n.xattrs.edits
 	n.mu.Unlock()
 	if useful {

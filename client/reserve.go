@@ -249,7 +249,7 @@ func (n *node) leaseFor(ctx context.Context, index uint32) (*writeback.Chunk, er
 		if n.life.Freed() || !n.proto.MayWrite(index) { // nothing may begin that whoever gives W back does not see
 			return nil, nil
 		}
-		if !n.proto.Making() && d.Free(index) {
+		if !n.proto.Async.Making && d.Free(index) {
 			break
 		}
 		if err := n.await(ctx); err != nil {

@@ -143,7 +143,7 @@ func (c *Client) installKept(k *session.Call, kept dircache.Kept, r *wire.Revali
 	defer n.unpin()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.proto.Async() || n.life.Freed() { // it has come into use by another way, and the reply may be older than that
+	if n.proto.Async.Any() || n.life.Freed() { // it has come into use by another way, and the reply may be older than that
 		return
 	}
 	n.use.regained = !n.known

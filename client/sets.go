@@ -53,7 +53,7 @@ func (n *node) set(set *wire.SetAttr) {
 	}
 	kills := set.Valid&(wire.SetUid|wire.SetGid|wire.SetKill) != 0 // also what another mount sets if W is lost
 	n.file().Set(n.c.now(), setsOf(set), kills, n.c.async.note(set))
-	if n.proto.Setting() || n.fetched && n.proto.Queueable() {
+	if n.proto.Async.Setting() || n.fetched && n.proto.Queueable() {
 		n.enqueueSets()
 	}
 }

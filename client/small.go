@@ -16,7 +16,7 @@ type smallFiles struct {
 
 // sendSoon has what was written to n sent with the next small files. mu is held.
 func (n *node) sendSoon() {
-	if n.proto.Making() {
+	if n.proto.Async.Making {
 		return // it has no lease yet; made calls again
 	}
 	s := &n.c.small

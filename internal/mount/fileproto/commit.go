@@ -33,7 +33,7 @@ func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) e
 		case ok:
 			c.req.Files, c.files = append(c.req.Files, file), append(c.files, f)
 		default:
-			if !f.life.Freed() && !f.owner.Presence().Making && (!f.holdsW() || f.data.Stranded()) {
+			if !f.life.Freed() && !f.Async.Making && (!f.holdsW() || f.data.Stranded()) {
 				c.last = status.Errorf(status.NoLease, "inode %d: capability W was lost", f.ino)
 			}
 			f.data.Unclaim()
@@ -113,14 +113,13 @@ func (f *Inode) Tend(flush bool) {
 // Compose returns a claimed file's entry for a wire.Commit, or false if there is nothing to commit.
 func (f *Inode) Compose(how writeback.How) (wire.CommitFile, bool) {
 	f.owner.Composing()
-	p := f.owner.Presence()
-	if f.life.Freed() || p.Making || !f.holdsW() {
+	if f.life.Freed() || f.Async.Making || !f.holdsW() {
 		return wire.CommitFile{}, false
 	}
 	a, closed := f.attr, f.Closed()
 	m := wire.CommitFile{
 		Ino: f.ino, Size: a.Size, Mtime: a.Mtime, Ctime: a.Ctime, Mode: a.Mode, Uid: a.Uid, Gid: a.Gid, Atime: a.Atime,
-		DropW: how == writeback.CommitIdle && closed && f.caps.May(inode.W) && !p.Setting,
+		DropW: how == writeback.CommitIdle && closed && f.caps.May(inode.W) && !f.Async.Setting(),
 	}
 	if !f.data.Compose(f.m.Host.Now(), how, closed, &m) {
 		return m, false

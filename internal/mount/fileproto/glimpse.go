@@ -10,7 +10,7 @@ import (
 // revokes W, which costs little for a closed or idle file, and lets the other mounts cache it.
 func (f *Inode) Glimpse() (g wire.Glimpsed, ok bool) {
 	p, d := f.owner.Presence(), f.data
-	if !f.writing() || f.caps.Barred() || f.caps.Used(inode.W) || p.Closed || p.Async || d == nil {
+	if !f.writing() || f.caps.Barred() || f.caps.Used(inode.W) || p.Closed || f.Async.Any() || d == nil {
 		return g, false
 	}
 	// Blocks is an estimate until a Commit has counted the holes. Mounts that share W always have some, and wait for chunks.

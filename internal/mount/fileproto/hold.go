@@ -85,7 +85,7 @@ func (f *Inode) Wrote(index uint32, n int) {
 // for it. w may be nil. An error comes again when the bytes are sent.
 func (f *Inode) leaseEarly(w *writeback.Chunk) {
 	d := f.data
-	if w == nil || w.Holds() || !d.Free(w.Index()) || f.stateFor(inode.S) != WLent || f.owner.Presence().Making {
+	if w == nil || w.Holds() || !d.Free(w.Index()) || f.stateFor(inode.S) != WLent || f.Async.Making {
 		return
 	}
 	w.Occupy()

@@ -136,12 +136,9 @@ type Cache interface {
 
 // Presence is the state of an inode that the mount keeps outside this package.
 type Presence struct {
-	Making  bool // the async operation that creates the inode is unanswered
-	Async   bool // async operations on the inode are unanswered
-	Setting bool // unanswered async operations change the attributes
-	Dir     bool
-	Closed  bool // no program has it open, or the mount is ending
-	Paced   bool // a write to it waits for room in the write buffer
+	Dir    bool
+	Closed bool // no program has it open, or the mount is ending
+	Paced  bool // a write to it waits for room in the write buffer
 }
 
 // Event is a step that an Owner may want to count or check.

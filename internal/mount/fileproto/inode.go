@@ -24,6 +24,8 @@ type State struct {
 
 // Inode runs the protocol of one inode.
 type Inode struct {
+	Async AsyncOps
+
 	m     *Mount
 	owner Owner
 	ino   inode.Ino
@@ -40,6 +42,33 @@ type Inode struct {
 	answers uint32 // counts the revocations that have ended
 	demands uint32 // calls in progress that need an unshared W
 	share   *share // nil: W has never been shared
+}
+
+// AsyncOps counts the unanswered async operations that name an inode.
+type AsyncOps struct {
+	Count   int32
+	setting int32 // those that change its attributes, links among them
+	Making  bool  // one of them creates the inode
+}
+
+// Any reports whether there is one.
+func (a *AsyncOps) Any() bool { return a.Count > 0 }
+
+// Setting reports whether one of them changes the inode's attributes.
+func (a *AsyncOps) Setting() bool { return a.setting > 0 }
+
+// Begin counts an operation. sets: it changes the attributes.
+func (a *AsyncOps) Begin(sets bool) {
+	if a.Count++; sets {
+		a.setting++
+	}
+}
+
+// End ends a Begin.
+func (a *AsyncOps) End(sets bool) {
+	if a.Count--; sets {
+		a.setting--
+	}
 }
 
 // Init prepares a zero Inode, which must not be copied afterwards.
@@ -122,7 +151,7 @@ func (f *Inode) call(ctx context.Context, req, reply wire.Message, install func(
 
 // AwaitMade waits until the master has answered the async operation that creates the inode.
 func (f *Inode) AwaitMade(ctx context.Context) error {
-	for f.owner.Presence().Making {
+	for f.Async.Making {
 		f.m.Host.SendAsync()
 		if err := f.Wait(ctx); err != nil {
 			return err

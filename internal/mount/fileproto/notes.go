@@ -18,7 +18,7 @@ func (f *Inode) Is() wire.Note { return wire.Note{Size: f.attr.Size, Mtime: f.at
 // NoteCopies returns how many replicas a chunk needs for a wire.Note to replace the commit of an fsync. It returns 0 if
 // no note may be used, as when the master has to learn more than size and mtime.
 func (f *Inode) NoteCopies() int {
-	if !f.Can(inode.W) || f.life.Freed() || f.owner.Presence().Async || f.caps.Barred() {
+	if !f.Can(inode.W) || f.life.Freed() || f.Async.Any() || f.caps.Barred() {
 		return 0
 	}
 	if f.attr.Mtime > f.attr.Ctime {

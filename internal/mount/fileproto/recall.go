@@ -135,7 +135,7 @@ func (f *Inode) advance(step revoke.Step, it *Revocation) {
 func (f *Inode) view() revoke.View {
 	p := f.owner.Presence()
 	return revoke.View{
-		Caps: f.caps, Data: f.data, Dead: f.over(), Making: p.Making, Setting: p.Setting, Naming: p.Dir && p.Async,
+		Caps: f.caps, Data: f.data, Dead: f.over(), Making: f.Async.Making, Setting: f.Async.Setting(), Naming: p.Dir && f.Async.Any(),
 	}
 }
 

@@ -57,7 +57,7 @@ func (m *Mount) Return(files []*Inode, judge func(*Inode) Verdict) {
 func (f *Inode) verdict(judge func(*Inode) Verdict) Verdict {
 	const either = inode.R | inode.W
 	p, s := f.owner.Presence(), f.caps
-	if !p.Closed || p.Async || p.Making || f.holdsW() || s.Used(either) || s.Asking(either) || s.Barred() ||
+	if !p.Closed || f.Async.Any() || f.Async.Making || f.holdsW() || s.Used(either) || s.Asking(either) || s.Barred() ||
 		s.Revocations() > 0 || f.data != nil && (f.data.Pending() || f.data.Stranded()) {
 		return Stay
 	}

@@ -113,7 +113,7 @@ func (f *Inode) Ahead() bool { return *f.known && f.data != nil && f.holdsW() }
 // Learn stores attributes from the master, but keeps local changes. It does so even after the session lease has
 // expired: the lease may be renewed, and no revocation reports the mount's own changes.
 func (f *Inode) Learn(a *inode.Attr) {
-	if (f.caps.May(inode.R) || f.Ahead()) && (!*f.known || a.Gen >= f.attr.Gen && !f.owner.Presence().Async) {
+	if (f.caps.May(inode.R) || f.Ahead()) && (!*f.known || a.Gen >= f.attr.Gen && !f.Async.Any()) {
 		f.learn(a)
 	}
 }

@@ -40,7 +40,7 @@ func (f *Inode) over() bool { return f.life.Freed() || f.m.ended() }
 
 // askLease asks for the write lease of a chunk.
 func (f *Inode) askLease(w *writeback.Chunk, s *writeback.Step) {
-	if f.owner.Presence().Making {
+	if f.Async.Making {
 		_ = f.Wait(f.m.Life) // the reply to the file's wire.Make brings the lease
 		return
 	}

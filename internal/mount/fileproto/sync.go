@@ -137,10 +137,10 @@ func (f *Inode) SyncOthers(ctx context.Context) error {
 
 // AwaitLogged waits until the master has answered the async metadata operations that name the inode.
 func (f *Inode) AwaitLogged(ctx context.Context) error {
-	if f.owner.Presence().Async {
+	if f.Async.Any() {
 		f.m.Host.AwaitsAsync(ctx)
 	}
-	for f.owner.Presence().Async {
+	for f.Async.Any() {
 		f.m.Host.SendAsync()
 		if err := f.Wait(ctx); err != nil {
 			return err

@@ -53,7 +53,7 @@ func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, 
 // about dirty data of a lost W, which needs the master's size and mtime to detect changes by other mounts.
 func (f *Inode) claimToSet(ctx context.Context) error {
 	for d := f.data; ; {
-		busy := f.caps.Barred() || f.owner.Presence().Async || d.Stranded() || f.caps.Asking(inode.W)
+		busy := f.caps.Barred() || f.Async.Any() || d.Stranded() || f.caps.Asking(inode.W)
 		switch {
 		case !busy && f.caps.Shared():
 			if err := f.Enter(ctx, inode.W); err != nil {

@@ -30,7 +30,7 @@ func (n *Inode) Queueable() bool { return n.Settable() && (n.Data() == nil || !n
 // Enqueue queues a change of attributes that the caller has carried out here.
 func (n *Inode) Enqueue(req wire.Message) {
 	n.Changed = n.m.Host.Now()
-	n.beginAsync(true)
+	n.Async.Begin(true)
 	c := n.AttrChange(req, nil)
 	if n.isDir() {
 		c.Quiet, c.Free = n.Ino(), false
@@ -56,7 +56,7 @@ func (n *Inode) AttrChange(req wire.Message, out *Entry) *Change {
 // correctTimes sends the master the times that programs have seen here, after it has stamped async operations by its own
 // clock. It waits for the last of those.
 func (n *Inode) correctTimes() {
-	if !n.untimed || n.setting > 0 || n.isDir() && n.async > 0 {
+	if !n.untimed || n.Async.Setting() || n.isDir() && n.Async.Any() {
 		return
 	}
 	n.untimed = false

@@ -58,7 +58,7 @@ func (n *Inode) queueName(name string, ino inode.Ino, now int64, entries, subdir
 	a.Nlink += uint32(subdirs)
 	n.Changed = n.m.Host.Now()
 	n.owner.Pin()
-	n.beginAsync(false)
+	n.Async.Begin(false)
 }
 
 // answer is what the reply to a change says of one inode.

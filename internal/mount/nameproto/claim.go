@@ -68,7 +68,7 @@ func (n *Inode) claimLinked(ctx context.Context, name string) {
 		}
 		file.owner.UnlinksOne()
 		phase := file.Phase(inode.W)
-		return file.Removable(false) && !file.making && (phase == caps.Absent || phase == caps.Asked)
+		return file.Removable(false) && !file.Async.Making && (phase == caps.Absent || phase == caps.Asked)
 	})
 	if !useful || !n.holds(n.Changeable) || !n.m.Host.Ready(false) {
 		return

@@ -31,10 +31,7 @@ type Inode struct {
 	m     *Mount
 	owner Owner
 
-	async   int32        // unanswered async operations that name the inode
-	setting int32        // those of them that change its attributes, links among them
 	linking atomic.Int32 // calls of Link for the inode that are under way
-	making  bool         // one of the async operations creates the inode
 	untimed bool         // the master has stamped a logged operation by its own clock; see correctTimes
 
 	// Changed is when an async operation has last changed the inode, in monotonic nanoseconds.
@@ -47,29 +44,9 @@ func (n *Inode) Init(m *Mount, owner Owner, ino inode.Ino, s fileproto.State) {
 	n.Inode.Init(&m.Mount, owner, ino, s)
 }
 
-// Async reports whether an async operation that names the inode has no answer.
-func (n *Inode) Async() bool { return n.async > 0 }
-
-// Setting reports whether an async operation that changes the inode's attributes has no answer.
-func (n *Inode) Setting() bool { return n.setting > 0 }
-
-// Making reports whether the inode's creation is an async operation without an answer.
-func (n *Inode) Making() bool { return n.making }
-
-// beginAsync counts an async operation that names the inode. sets: it changes the attributes.
-func (n *Inode) beginAsync(sets bool) {
-	n.async++
-	if sets {
-		n.setting++
-	}
-}
-
-// endAsync ends a beginAsync.
+// endAsync ends what Async.Begin has counted.
 func (n *Inode) endAsync(sets bool) {
-	n.async--
-	if sets {
-		n.setting--
-	}
+	n.Async.End(sets)
 	n.correctTimes()
 	n.owner.Wake()
 }

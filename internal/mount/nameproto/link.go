@@ -82,7 +82,7 @@ func (m *Mount) queueLink(c *Change, n, dir *Inode, name string) (out Entry, ok 
 		n.endAsync(true)
 		return out, false
 	}
-	if n.async > 0 { // else the answer is here already
+	if n.Async.Any() { // else the answer is here already
 		n.Attr().Ctime = now
 		n.Attr().Nlink++
 	}
@@ -90,13 +90,13 @@ func (m *Mount) queueLink(c *Change, n, dir *Inode, name string) (out Entry, ok 
 	return out, true
 }
 
-// beginLink is beginAsync for a link that the master cannot refuse. Quotas count a file again for each inode.LinksPerInode
+// beginLink is Async.Begin for a link that the master cannot refuse. Quotas count a file again for each inode.LinksPerInode
 // names, and the master may judge the link before the removals that are under way, and after the other links.
 func (n *Inode) beginLink() bool {
-	few := int(n.Attr().Nlink)+int(n.async+n.linking.Load()) < inode.LinksPerInode
+	few := int(n.Attr().Nlink)+int(n.Async.Count+n.linking.Load()) < inode.LinksPerInode
 	ok := few && !n.isDir() && n.Queueable() && !n.Life().Orphaned()
 	if ok {
-		n.beginAsync(true)
+		n.Async.Begin(true)
 	}
 	return ok
 }

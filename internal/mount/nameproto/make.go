@@ -108,7 +108,7 @@ func (n *Inode) predict(dir *inode.Attr, req *wire.Make, defaultACL []byte) inod
 	access := a.Make(dir, acl, req.Umask, req.Time)
 	a.Flags |= dir.Flags & inode.HasQuota
 	n.SetKnown(true)
-	n.making, n.async = true, 1
+	n.Async = fileproto.AsyncOps{Count: 1, Making: true}
 	n.Caps().Own(inode.R)
 	switch req.What {
 	case inode.Dir:
@@ -135,7 +135,7 @@ func (c *creation) install(k fileproto.Call, n *Inode, err error) {
 	c.maker.Settle()
 	n.locked(func() {
 		if !c.Waits {
-			n.making = false
+			n.Async.Making = false
 			n.endAsync(false)
 		}
 		if err != nil {

@@ -155,7 +155,8 @@ func (n *Inode) kernelMayUse() bool {
 	if n.m.Host.Kernel() == nil || n.Life().Trashed() {
 		return false
 	}
-	last, trashed := !n.Known() || n.Attr().Nlink <= 1, n.Attr().Trash > 0 && n.m.hasTrash.Load()
+	links := n.Attr().Nlink
+	last, trashed := !n.Known() || links <= 1 || n.Life().MayBecomeUnheld(links-1), n.Attr().Trash > 0 && n.m.hasTrash.Load()
 	return n.isDir() || last && !trashed
 }
 
@@ -193,7 +194,7 @@ func (m *Mount) Release(ending bool) (err error) {
 	var held []wire.Held
 	for _, ino := range slices.Sorted(maps.Keys(closed)) {
 		m.with(ino, func(n *Inode) {
-			if l := n.Life(); (ending || !n.kernelUses()) && n.async == 0 && l.BeginRelease(n.unsent()) {
+			if l := n.Life(); (ending || !n.kernelUses()) && !n.Async.Any() && l.BeginRelease(n.unsent()) {
 				n.owner.Pin()
 				list, held = append(list, n), append(held, wire.Held{Ino: ino, Rights: n.Caps().Held() & inode.S, Open: true})
 			} else if l.Opens() == 0 {

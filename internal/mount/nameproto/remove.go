@@ -133,13 +133,13 @@ func (n *Inode) namesOf(ino inode.Ino, name string) uint32 {
 	return 1
 }
 
-// begin is beginAsync for a victim that has names only in this directory; false: the change cannot be async.
+// begin is Async.Begin for a victim that has names only in this directory; false: the change cannot be async.
 func (v victim) begin(dir bool) bool {
 	v.n.owner.Lock()
 	defer v.n.owner.Unlock()
 	ok := v.n.Removable(dir) && !v.n.namedElsewhere(v.names)
 	if ok {
-		v.n.beginAsync(false)
+		v.n.Async.Begin(false)
 	}
 	return ok
 }
@@ -156,7 +156,7 @@ func (v victim) beginLinked() bool {
 	if n.m.Host.Confined() && (v.open || n.Data() != nil && n.Data().Undelivered()) {
 		return false // the other names may be outside the root: then the master has to get what was written first
 	}
-	n.beginAsync(true)
+	n.Async.Begin(true)
 	return true
 }
 
@@ -175,7 +175,7 @@ func (n *Inode) namedElsewhere(here uint32) bool { return !n.isDir() && n.Attr()
 
 // dropLink shows that an async operation has taken a name from the inode.
 func (n *Inode) dropLink(now int64) {
-	if n.async == 0 || n.Life().Freed() {
+	if !n.Async.Any() || n.Life().Freed() {
 		return // the answer is here already
 	}
 	a := n.Attr()

@@ -134,13 +134,13 @@ func (r *renaming) queue() bool {
 	return false
 }
 
-// beginMove is beginAsync for the moved inode. A directory moves only within its parent, and replaces nothing.
+// beginMove is Async.Begin for the moved inode. A directory moves only within its parent, and replaces nothing.
 func (r *renaming) beginMove() bool {
 	n := r.moved
 	ok := n.current(inode.R) && !n.guarded() && !n.namedElsewhere(1) &&
 		(!n.isDir() || r.from == r.to && r.victim.n == nil && n.can(inode.W))
 	if ok {
-		n.beginAsync(false)
+		n.Async.Begin(false)
 	}
 	return ok
 }
@@ -185,7 +185,7 @@ func (r *renaming) show() bool {
 		r.m.Host.Add(&r.Change)
 	})
 	n.locked(func() {
-		if n.async > 0 { // else the answer is here already
+		if n.Async.Any() { // else the answer is here already
 			n.Attr().Ctime = req.Time
 		}
 	})

@@ -23,7 +23,7 @@ func (f *file) claim() bool {
 	if !f.m.proto.Host.WantsW() {
 		return false
 	}
-	if !f.proto.Changeable() && !f.proto.Making() && !f.caps.Revoking(caps.All) {
+	if !f.proto.Changeable() && !f.proto.Async.Making && !f.caps.Revoking(caps.All) {
 		f.proto.AskDirW(forever, false)
 	}
 	return f.proto.Changeable()
@@ -44,7 +44,7 @@ func (f *file) make(req *wire.Make) (*file, *open, error) {
 	_, err := f.m.proto.Make(forever, &f.proto, req, k)
 	if err == nil && f.m.w.plan.lives && f.m.connected != connected {
 		k.made.unsure = true // a known fault: the mount could not claim the file as open when it reconnected
-		if _, exists := f.m.w.truth.st.Attr(k.made.ino); !exists && !k.made.proto.Making() {
+		if _, exists := f.m.w.truth.st.Attr(k.made.ino); !exists && !k.made.proto.Async.Making {
 			k.opened.close()
 			return nil, nil, status.Stale
 		}
@@ -137,7 +137,7 @@ func (f *file) chown(uid uint32) {
 	f.owning++
 	_ = f.m.do(&wire.SetAttr{Ino: f.ino, Valid: wire.SetUid, Uid: uid}, &reply, func(k *request, err error) { // it may be gone
 		if f.owning--; err == nil {
-			f.known = f.known && !f.proto.Async() // async operations keep Learn from it
+			f.known = f.known && !f.proto.Async.Any() // async operations keep Learn from it
 			f.m.seen(k, reply.Rights, &reply.Attr)
 		}
 	})

@@ -68,7 +68,7 @@ func (a *access) readAll(m *mount) {
 		m.file(ino).all()
 	}
 	for _, e := range a.entries {
-		if e.proto.Async() || e.moving || e.unsure {
+		if e.proto.Async.Any() || e.moving || e.unsure {
 			continue // it went with its process, or that was told of the loss
 		}
 		if ino, _ := st.Lookup(e.name.Dir, e.name.Name); ino != e.ino {

@@ -37,7 +37,7 @@ func (m *mount) serveGlimpse(r *link.Request) {
 // stat is stat(2) without R. It must show what a writer that is well has written, and what any has synced.
 func (f *file) stat() {
 	w, truth := f.m.w, f.m.w.truth.files[f.ino]
-	if !f.caps.Shared() && (f.caps.Held() != 0 || f.data.Pending()) || f.data.Stranded() || f.proto.Making() || f.life.Freed() {
+	if !f.caps.Shared() && (f.caps.Held() != 0 || f.data.Pending()) || f.data.Stranded() || f.proto.Async.Making || f.life.Freed() {
 		return
 	}
 	changes, open, early := truth.changes, slices.Clone(truth.open), w.truth.shown < w.truth.index

@@ -99,7 +99,7 @@ type seenBy struct {
 
 // Permissions is permit.Tree's.
 func (t seenBy) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
-	if f := t.m.files[ino]; f != nil && f.proto.Making() {
+	if f := t.m.files[ino]; f != nil && f.proto.Async.Making {
 		return f.attr, nil, true
 	}
 	return t.State.Permissions(ino)

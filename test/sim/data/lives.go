@@ -138,7 +138,7 @@ func (u *fileUser) change(f *file, at, other meta.Name, async bool) {
 // discard writes to a file, closes it and removes it, as programs do with a temporary one. Another mount may read it.
 func (u *fileUser) discard(f *open, async bool) {
 	w := u.w
-	if rival := (&fileUser{mount: pick(w, w.mounts)}); rival.mount != u.mount && !rival.Dead() && !f.proto.Making() {
+	if rival := (&fileUser{mount: pick(w, w.mounts)}); rival.mount != u.mount && !rival.Dead() && !f.proto.Async.Making {
 		rival.busy++
 		rival.Go(func() {
 			if rival.reopen(rival.file(f.ino)); len(rival.opened) > 0 {

@@ -216,7 +216,7 @@ func (f *file) revalidate() bool {
 
 func (f *file) installKept(k *request, kept dircache.Kept, r *wire.Revalidated) {
 	m, w := f.m, f.m.w
-	if r.Rights&inode.R == 0 || f.proto.Async() {
+	if r.Rights&inode.R == 0 || f.proto.Async.Any() {
 		return
 	}
 	f.regained = !f.known

@@ -49,7 +49,7 @@ func (f *file) checkNext(cookie uint64, got dircache.Entry) {
 		o, _ := m.changing(meta.Name{Dir: f.ino, Name: name})
 		return o != nil
 	}
-	if cookie == 0 && f.proto.Async() {
+	if cookie == 0 && f.proto.Async.Any() {
 		w.Failf("%s begins a listing of directory %d without its async operations", m.host, f.ino)
 	}
 	var want dircache.Entry
@@ -70,10 +70,10 @@ func (f *file) checkNext(cookie uint64, got dircache.Entry) {
 func (f *file) checkAttr() {
 	w := f.m.w
 	want, exists := w.truth.st.Attr(f.ino)
-	if !f.proto.Making() && !w.truth.born[f.ino] {
+	if !f.proto.Async.Making && !w.truth.born[f.ino] {
 		w.Failf("%s has cached inode %d of a lost history", f.m.host, f.ino)
 	}
-	if !exists || f.proto.Making() || f.owning > 0 {
+	if !exists || f.proto.Async.Making || f.owning > 0 {
 		return
 	}
 	w.count(attrHits)

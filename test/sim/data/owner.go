@@ -149,7 +149,7 @@ func (f fileOwner) Wake() {
 }
 
 func (f fileOwner) Presence() fileproto.Presence {
-	return fileproto.Presence{Making: f.proto.Making(), Async: f.proto.Async(), Setting: f.proto.Setting(), Dir: f.dir, Closed: f.life.Opens() == 0}
+	return fileproto.Presence{Dir: f.dir, Closed: f.life.Opens() == 0}
 }
 
 func (f fileOwner) Observe(e fileproto.Event, err error) {

@@ -236,7 +236,7 @@ func (m *mount) attach(open *wire.SessionOpen, reply *wire.SessionReply, sent se
 		f.confirm(kept[f.ino])
 		// Others may have seen the file without what the mount goes on with. What the answer to a change of
 		// size or time says comes later.
-		writes := m.w.naming == nil && !f.dir && !f.proto.Making() && f.caps.Holds(inode.W) && !f.caps.Shared()
+		writes := m.w.naming == nil && !f.dir && !f.proto.Async.Making && f.caps.Holds(inode.W) && !f.caps.Shared()
 		if lapsed && writes && !f.data.Stranded() && f.known && !f.half && f.timing == 0 {
 			m.w.truth.regained(m, &f.attr)
 		}
@@ -308,14 +308,14 @@ func (m *mount) summarize(open *wire.SessionOpen) {
 		}
 	}
 	open.Held = slices.DeleteFunc(open.Held, func(h wire.Held) bool {
-		return !reconnect.MustName(h) && !m.files[h.Ino].proto.Async()
+		return !reconnect.MustName(h) && !m.files[h.Ino].proto.Async.Any()
 	})
 }
 
 // cached lists the inodes for wire.ListCached.
 func (m *mount) cached() (inos []inode.Ino) {
 	for _, f := range m.sorted() {
-		if f.caps.Held() != 0 && !f.proto.Making() {
+		if f.caps.Held() != 0 && !f.proto.Async.Making {
 			inos = append(inos, f.ino)
 		}
 	}

@@ -187,7 +187,7 @@ func (m *mount) background() {
 		m.w.Sleep(100 * seed.Ms)
 		m.recovered()
 		for _, f := range m.sorted() {
-			if f.dir || f.life.Freed() || f.proto.Making() {
+			if f.dir || f.life.Freed() || f.proto.Async.Making {
 				continue
 			}
 			need := f.data.Look(m.now(), writeback.View{
