@@ -37,6 +37,7 @@ var rooms = map[string][]string{
 	"internal/chunkd/blockcache":   {},
 	"internal/chunkd/ssdcache":     {"chunk", "engine", "internal/chunkd/blockcache"},
 	"internal/daemon/bounded":      {},
+	durableNames:                   {},
 	"internal/security/credential": {"conf", "internal/daemon/bounded"},
 	exportLines:                    {"inode", "codec"},
 	"internal/security/keyfile":    {"conf", "internal/daemon/bounded"},
@@ -221,6 +222,9 @@ const deltas = "internal/data/delta"
 // healthChecks is where every room reports the outcome of its background work.
 const healthChecks = "internal/daemon/checks"
 
+// durableNames syncs directories for every room that has files.
+const durableNames = "internal/daemon/durable"
+
 // optimisations names what tests can disable, in whichever room it is.
 const optimisations = "internal/sched/optim"
 
@@ -290,7 +294,8 @@ func room(pkg string) (string, bool) {
 func allowed(from, to string) bool {
 	home, _ := room(from)
 	list := append(slices.Clone(rooms[home]), home+"/...", deltas+"/...", optimisations)
-	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == keysAndRules || to == exportLines || to == stripes || to == healthChecks {
+	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == keysAndRules || to == exportLines || to == stripes ||
+		to == healthChecks || to == durableNames {
 		return true
 	}
 	for _, a := range list {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/internal/daemon/datadir"
+	"github.com/varvefs/varve/internal/daemon/durable"
 )
 
 // mountPoints is the datadir.MountPoints of the disks. The list on the disks themselves (known.go) is of no use while
@@ -53,11 +54,7 @@ func (k knownSSDs) note(path string) error {
 	if err := errors.Join(os.MkdirAll(string(k), 0o755), os.WriteFile(k.file(path), nil, 0o644)); err != nil {
 		return err
 	}
-	dir, err := os.Open(string(k))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return durable.SyncDir(string(k))
 }
 
 // paths lists them.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/internal/daemon/durable"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/owner"
 )
@@ -67,19 +68,10 @@ func Save(dir string, v *state.View, m Meta, keep int, rest func(worked time.Dur
 		_ = os.Remove(tmp) // the error that matters is the first one
 		return out, fmt.Errorf("write image %s: %w", out.Path, err)
 	}
-	if err := syncDir(dir); err != nil {
+	if err := durable.SyncDir(dir); err != nil {
 		return out, fmt.Errorf("write image %s: %w", out.Path, err)
 	}
 	return out, clean(dir, max(keep, 1))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }
 
 // clean removes old images and what an interrupted Save left.
@@ -189,7 +181,7 @@ func Adopt(dir, path string) (File, Meta, error) {
 	if err := os.Rename(path, out.Path); err != nil {
 		return out, m, fmt.Errorf("adopt image: %w", err)
 	}
-	return out, m, syncDir(dir)
+	return out, m, durable.SyncDir(dir)
 }
 
 // Prune removes all images but the keep newest (at least one) and those that are

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/varvefs/varve/internal/daemon/durable"
 )
 
 // MountPoints is the path of a directory with an empty file for each mount point below which a daemon has kept data;
@@ -34,7 +36,7 @@ func (m MountPoints) Note(dir string) error {
 		_, err := os.Stat(m.File(at))
 		switch mounted := isMountPoint(at); {
 		case mounted && errors.Is(err, fs.ErrNotExist):
-			return errors.Join(os.MkdirAll(string(m), 0o755), os.WriteFile(m.File(at), nil, 0o644))
+			return errors.Join(os.MkdirAll(string(m), 0o755), os.WriteFile(m.File(at), nil, 0o644), durable.SyncDir(string(m)))
 		case mounted:
 			return err
 		case err == nil:

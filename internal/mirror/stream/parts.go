@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/varvefs/varve/internal/daemon/durable"
 )
 
 // Split writes to the new files PREFIX.0001 and so on, each of a size. They are on disk when Close has returned.
@@ -47,11 +49,7 @@ func (s *splitter) Close() error {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(f.Name()))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return durable.SyncDir(filepath.Dir(f.Name()))
 }
 
 // Join reads files one after the other. If only the numbers at the ends of their names differ, it goes by those.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/varvefs/varve/internal/daemon/durable"
 	"github.com/varvefs/varve/master/past"
 	"github.com/varvefs/varve/owner"
 )
@@ -108,7 +109,7 @@ func (h *file) replace(list []past.Record) error {
 		return errors.Join(err, os.Remove(tmp))
 	}
 	h.sound = true
-	return syncDir(filepath.Dir(h.path))
+	return durable.SyncDir(filepath.Dir(h.path))
 }
 
 func (h *file) write(f *os.File, list []past.Record) error {
@@ -121,12 +122,4 @@ func (h *file) write(f *os.File, list []past.Record) error {
 		}
 	}
 	return out.Flush()
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varvefs/varve/internal/daemon/durable"
 	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/wire"
 )
@@ -110,13 +111,7 @@ func (o *outFlags) publish(draft *os.File, text string) error {
 		}
 		_ = f.Close()
 	}
-	if err := os.Rename(draft.Name(), o.name); err != nil {
-		return err
-	}
-	if dir, err := os.Open(filepath.Dir(o.name)); err == nil {
-		_, _ = dir.Sync(), dir.Close() // not every file system syncs directories
-	}
-	return nil
+	return durable.Rename(draft.Name(), o.name)
 }
 
 // mastersFor lists the masters for a client: the configured ones, which may be names or a virtual address, and those

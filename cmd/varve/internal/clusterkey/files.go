@@ -10,6 +10,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/varvefs/varve/internal/daemon/durable"
 	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/internal/security/keyfile"
 )
@@ -69,17 +70,7 @@ func (f keyFiles) write(key []byte) error {
 	if err = errors.Join(err, draft.Sync()); err != nil {
 		return err
 	}
-	return move(draft.Name(), f.second())
-}
-
-func move(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-	if dir, err := os.Open(filepath.Dir(to)); err == nil {
-		_, _ = dir.Sync(), dir.Close() // not every file system syncs directories
-	}
-	return nil
+	return durable.Rename(draft.Name(), f.second())
 }
 
 // settle moves the second file over the first, if it has the key of pin.
@@ -87,7 +78,7 @@ func (f keyFiles) settle(pin auth.PublicKey) (moved bool, err error) {
 	if !has(f.second(), pin) {
 		return false, nil
 	}
-	return true, move(f.second(), string(f))
+	return true, durable.Rename(f.second(), string(f))
 }
 
 // discard deletes the second file, if it has the key of pin.

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/internal/daemon/durable"
 )
 
 // DirsSource names the file of settings from which a running chunkserver takes its disks.
@@ -112,7 +113,7 @@ func (l dirsFile) remove(entry string, rest []string) error {
 			return err
 		}
 		if now, err := l.read(next); err == nil && slices.Equal(now, rest) {
-			return os.Rename(next, name)
+			return durable.Rename(next, name)
 		}
 	}
 	return errors.New("it is the last disk there, or is not written as plain UTF-8")

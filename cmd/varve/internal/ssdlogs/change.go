@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/engine/raw"
+	"github.com/varvefs/varve/internal/daemon/durable"
 )
 
 // copyTo copies a log, and reports whether the other SSD has lacked it.
@@ -50,7 +51,7 @@ func putInDir(dir, name string, data []byte) error {
 	if err := os.Link(f.Name(), filepath.Join(dir, name)); err != nil { // unlike a rename, it replaces nothing
 		return err
 	}
-	return syncDir(dir)
+	return durable.SyncDir(dir)
 }
 
 // giveToChunkserver gives a file of root to the owner of the chunkserver's lock file, or else of the directory.
@@ -66,14 +67,6 @@ func giveToChunkserver(f *os.File, dir string) error {
 	}
 	owner := info.Sys().(*syscall.Stat_t)
 	return f.Chown(int(owner.Uid), int(owner.Gid))
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // putOnDevice writes the newest record first, since a device cannot rename. What a crash leaves then lacks records
@@ -105,7 +98,7 @@ func (s *ssd) remove(log raw.Entry) error {
 	if err := os.Remove(filepath.Join(s.path, log.Name)); err != nil {
 		return err
 	}
-	return syncDir(s.path)
+	return durable.SyncDir(s.path)
 }
 
 // change opens a device for this process alone while f runs.
