@@ -20,9 +20,10 @@ const (
 
 // absence is what the loop keeps for a session about its own silence and that of others.
 type absence struct {
-	inherited state.Outage       // from former leaders
-	yielded   map[inode.Ino]bool // files on which it has lost a lock while it was absent
-	looked    time.Time          // see yieldToWaiters
+	inherited state.Outage        // from former leaders
+	unchanged map[inode.Ino]int64 // since which expiry; see overtakenSince
+	yielded   map[inode.Ino]bool  // files on which it has lost a lock while it was absent
+	looked    time.Time           // see yieldToWaiters
 }
 
 // absent reports whether no change of keys or rules has to wait for the session any more.

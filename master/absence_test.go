@@ -168,6 +168,43 @@ func TestOvertakenJustAfterTheReturn(t *testing.T) {
 	}
 }
 
+// The mount has queued "mv conf conf.bak; mv new conf" and "mv a conf.bak; touch a; rm a".
+func TestOperationsBehindARefusedOne(t *testing.T) {
+	t.Parallel()
+	m := startMaster(t, patientConfig(t))
+	a, b, root := newMount(t, m), newMount(t, m), inode.Root
+	for _, name := range []string{"conf", "new", "a"} {
+		a.mkfile(root, name)
+	}
+	early := wire.Early{Time: time.Now().UnixNano()}
+	a.fallSilent(m)
+	b.mkfile(root, "conf.bak")
+	a = a.back(m)
+	for _, names := range [][2]string{{"conf", "conf.bak"}, {"new", "conf"}, {"a", "conf.bak"}} {
+		a.fails(&wire.Rename{Parent: root, Name: names[0], NewParent: root, NewName: names[1], Early: early}, status.Exists)
+	}
+	a.fails(&wire.Remove{Parent: root, Name: "a", Ino: 1000, Early: early}, status.Exists)
+}
+
+// After an expiry that a master of 0.6.0 has logged, the ctimes decide.
+func TestOvertakenWithoutVersions(t *testing.T) {
+	t.Parallel()
+	m := startMaster(t, patientConfig(t))
+	a, b := newMount(t, m), newMount(t, m)
+	theirs, own := a.mkfile(inode.Root, "theirs").Ino, a.mkfile(inode.Root, "own").Ino
+	made := time.Now().UnixNano()
+	onLoop(m, func(l *loop) {
+		l.log1(&state.SessionExpiry{ID: a.session.Session, Expired: true}, nil)
+	})
+	b.must(chmodOf(theirs), nil)
+	a = a.back(m)
+	a.must(&wire.Acquire{Ino: theirs, Rights: inode.W}, nil)
+	for _, name := range []string{"user.a", "user.b"} {
+		a.fails(&wire.SetXattr{Ino: theirs, Name: name, Queued: made}, status.Exists)
+		a.must(&wire.SetXattr{Ino: own, Name: name, Queued: made}, nil)
+	}
+}
+
 // A change that is on its way to the changelog counts, too.
 func TestOvertakenAtTheSameMoment(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,8 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -14,19 +16,17 @@ func (c *change) checkOvertaken() error {
 		return nil
 	}
 	l := c.loop
-	made, targets := asyncTargets(l.st, c.q.m)
+	made, targets, meant := asyncTargets(l.st, c.q.m)
 	overtaken := c.s.overtakenSince(l, state.AsyncOp{Seq: c.once.Seq, Time: made})
 	if overtaken == nil {
 		return nil
 	}
+	if !meant || slices.ContainsFunc(targets[:], overtaken) {
+		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
+	}
 	for _, ino := range targets {
-		if l.conflicts.MarkedByOthers(ino, c.s.id) {
-			if err := l.awaitApplied(c, ino); err != nil {
-				return err
-			}
-		}
-		if overtaken(ino) {
-			return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
+		if l.conflicts.LoggedByOthers(ino, c.s.id) {
+			return l.awaitApplied(c, ino)
 		}
 	}
 	return nil
@@ -45,20 +45,27 @@ func (s *session) overtakenSince(l *loop, op state.AsyncOp) func(inode.Ino) bool
 	if expired < op.Time {
 		return nil
 	}
-	return func(ino inode.Ino) bool { return l.attr(ino).Ctime > expired && l.caps.Held(ino, s.id)&inode.W == 0 }
+	return func(ino inode.Ino) bool {
+		if s.unchanged[ino] != expired && l.attr(ino).Ctime > expired {
+			return true
+		}
+		s.unchanged[ino] = expired // the mount's own operations are about to raise the ctime
+		return false
+	}
 }
 
 // asyncTargets returns when a request was made, or 0 if it is not an async operation that can undo another change, and
-// the inodes that it would remove, move or change.
-func asyncTargets(st *state.State, req wire.Message) (made int64, inos [2]inode.Ino) {
+// the inodes that it would remove, move or change. meant is false if it would take a name from another inode than the
+// mount thinks, as it may after the refusal of an earlier operation.
+func asyncTargets(st *state.State, req wire.Message) (made int64, inos [2]inode.Ino, meant bool) {
 	switch m := req.(type) {
 	case *wire.Remove:
-		made = m.Time
-		inos[0], _ = st.Lookup(m.Parent, m.Name)
+		gone, _ := st.Lookup(m.Parent, m.Name)
+		return m.Time, [2]inode.Ino{gone}, gone == 0 || gone == m.Ino
 	case *wire.Rename:
-		made = m.Time
-		inos[0], _ = st.Lookup(m.Parent, m.Name)
-		inos[1], _ = st.Lookup(m.NewParent, m.NewName)
+		moved, _ := st.Lookup(m.Parent, m.Name)
+		gone, _ := st.Lookup(m.NewParent, m.NewName)
+		return m.Time, [2]inode.Ino{moved, gone}, gone == 0 || gone == m.Ino
 	case *wire.SetAttr:
 		made, inos[0] = m.Time, m.Ino
 	case *wire.SetXattr:
@@ -66,5 +73,5 @@ func asyncTargets(st *state.State, req wire.Message) (made int64, inos [2]inode.
 	case *wire.RemoveXattr:
 		made, inos[0] = m.Queued, m.Ino
 	}
-	return made, inos
+	return made, inos, true
 }

@@ -107,7 +107,7 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 		pending: map[uint64]*change{}, commands: map[uint64]*command{},
 	}
 	s.summary.narrowed, s.summary.looked = l.now, l.now
-	s.inherited = state.OutageOf(l.st, s.id)
+	s.inherited, s.unchanged = state.OutageOf(l.st, s.id), map[inode.Ino]int64{}
 	if info.Credential != "" {
 		s.root, s.confinement = info.Root, l.confine.Join(s.id, info.Credential, confinedMount{l, s})
 	}

@@ -51,7 +51,6 @@ func (s *State) newInode(slot uint32, kind inode.Kind, perm uint32, now int64) u
 		s.head.others++
 	}
 	SnapsOf(s).born(slot)
-	s.mounts.outages.noteChange(slot)
 	return slot
 }
 

@@ -100,6 +100,7 @@ func (s *State) firstName(n *inodeRec) uint32 {
 
 // addName gives child a name. Link counts and times are the caller's.
 func (s *State) addName(parent, child uint32, name string) {
+	s.mounts.outages.noteChange(child)
 	SnapsOf(s).save(child)
 	edge := s.edges.alloc()
 	h := s.hashName(parent, name)
@@ -188,6 +189,7 @@ func (s *State) dropName(edge uint32) {
 // moveName gives an edge another directory and name. In the same directory it
 // keeps its place. Link counts and times are the caller's.
 func (s *State) moveName(edge, parent uint32, name string) {
+	s.mounts.outages.noteChange(s.edges.at(edge).child)
 	SnapsOf(s).keepName(edge)
 	e := *s.edges.at(edge)
 	s.names.remove(edgeChain{s}, edge, hashBytes(s.nameSeed(e.parent), s.nameOf(&e)))

@@ -130,3 +130,15 @@ func TestOutageClockRunsOut(t *testing.T) {
 		}
 	}
 }
+
+// The inodes of a clone are made long before they get their names.
+func TestCloneThatLandsAfterAnExpiry(t *testing.T) {
+	c := mergeScene(t)
+	id := c.do(&SessionOpen{}).Session
+	c.do(expiry(id, true, AsyncOp{}))
+	c.do(&SnapshotEnd{})
+	overtaken := OvertakenSince(c.kept, id, AsyncOp{})
+	if !overtaken(c.at("/dst/d/e/changed")) || overtaken(c.at("/dst/d/own")) {
+		t.Error("the replaced file and the untouched one are not told apart")
+	}
+}

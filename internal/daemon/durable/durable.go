@@ -9,10 +9,13 @@ import (
 	"syscall"
 )
 
-// SyncDir syncs the names in a directory. It does nothing on a file system that cannot sync directories.
+// SyncDir syncs the names in a directory. It does nothing if the caller may not read the directory, or its file system
+// cannot sync one.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
-	if err != nil {
+	if errors.Is(err, os.ErrPermission) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err = d.Sync(); errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {

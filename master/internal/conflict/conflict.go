@@ -52,7 +52,8 @@ type Table struct {
 type marks struct {
 	first        uint64 // the session that made the first
 	all, byFirst int32
-	logged       int32 // of changes whose operation is logged and not yet applied
+	logged       int32  // of changes whose operation is logged and not yet applied
+	logger       uint64 // the session of all those changes; 0: they are the master's, or of several
 }
 
 type lock struct {
@@ -179,6 +180,11 @@ func (t *Table) Log(c *Claim) {
 	c.logged = true
 	for _, ino := range c.marked {
 		m := t.marks[ino]
+		if m.logged == 0 {
+			m.logger = c.Session
+		} else if m.logger != c.Session {
+			m.logger = 0
+		}
 		m.logged++
 		t.marks[ino] = m
 	}
@@ -186,6 +192,13 @@ func (t *Table) Log(c *Claim) {
 
 // Logged reports whether a change of ino is logged that the state does not show yet.
 func (t *Table) Logged(ino inode.Ino) bool { return t.marks[ino].logged != 0 }
+
+// LoggedByOthers is Logged for the changes that are not of a session. It may stay true until those of the session that
+// were logged beside them are applied, too.
+func (t *Table) LoggedByOthers(ino inode.Ino, session uint64) bool {
+	m := t.marks[ino]
+	return m.logged != 0 && m.logger != session
+}
 
 // count adds n to the marks of ino, for a claim.
 func (t *Table) count(ino inode.Ino, c *Claim, n int32) {

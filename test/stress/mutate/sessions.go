@@ -38,7 +38,9 @@ var sessionMutations = []aimed{
 	{mutation{"overtaken-outage-before", "an old removal deletes what was written in the outage before the last", outages,
 		"overtaken(own[:i+1], uint32(", "overtaken(own, uint32("}, named("./master", "TestOvertakenInTwoOutages")},
 	{mutation{"overtaken-not-applied", "an old chmod undoes one that is on its way to the changelog", "master/overtaken.go",
-		"if l.conflicts.MarkedByOthers(ino, c.s.id) {", "if false {"}, named("./master", "TestOvertakenAtTheSameMoment")},
+		"if l.conflicts.LoggedByOthers(ino, c.s.id) {", "if false {"}, named("./master", "TestOvertakenAtTheSameMoment")},
+	{mutation{"overtaken-after-refusal", "an old rename replaces the file that a refused one was to move away", "master/overtaken.go",
+		"if !meant || ", "if !meant && false || "}, named("./master", "TestOperationsBehindARefusedOne")},
 	{mutation{"overtaken-commit", "an old chmod that waits for a Commit undoes another mount's", "internal/mount/fileproto/regain.go",
 		"if reply.Overtaken {", "if false {"}, named("./client", "TestOldModeAfterAnOutage")},
 }
