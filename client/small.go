@@ -17,7 +17,7 @@ type smallFiles struct {
 // sendSoon has what was written to n sent with the next small files. mu is held.
 func (n *node) sendSoon() {
 	if n.proto.Async.Making {
-		return // it has no lease yet; made calls again
+		return // it has no lease yet; the answer to its creation calls this again
 	}
 	s := &n.c.small
 	s.mu.Lock()

@@ -13,9 +13,9 @@ import (
 // since, and the hosts' clocks cannot tell what that is.
 //
 // So the state has a logical clock, which advances at each expiry. While a session that has expired exists, each change
-// of an inode stores that clock in the high bits of the inode's Attr.Gen. This is its version, and takes no memory for
-// each inode. A version from the expiry on means a later change. The mount's own changes get values of the clock that
-// no other change gets, so they count for other sessions and not for this one.
+// of an inode stores that clock in the high bits of the inode's Attr.Gen. This is its version, which it shares with
+// other inodes (traits.go). A version from the expiry on means a later change. The mount's own changes get values of
+// the clock that no other change gets, so they count for other sessions and not for this one.
 
 // OpSessionOutage is the code of SessionOutage.
 const OpSessionOutage OpCode = 420
@@ -131,7 +131,8 @@ func (t *outages) begin(session uint64, now int64) {
 	}
 	t.clock.now++
 	t.clock.expiry = t.clock.now
-	t.list = slices.Insert(t.list, t.index(session+1), outage{session: session, from: t.clock.now, last: AsyncOp{Time: now}})
+	began := outage{session: session, from: t.clock.now, last: AsyncOp{Time: now}}
+	t.list = slices.Insert(t.list, t.index(session+1), began)
 }
 
 // overtaken reports whether a version is that of another's change since the last of some outages of one session.

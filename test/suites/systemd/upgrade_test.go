@@ -12,7 +12,7 @@ import (
 )
 
 // TestUpgradeAndBack follows docs/operating/upgrades.md from the last release, under writers: half way and back, then
-// all the way and back. The metalogger's host has a chunkserver, too, and only some hosts have varve-mfs.
+// all the way, and back but for the voters. The metalogger's host has a chunkserver, too, and only some hosts have varve-mfs.
 func TestUpgradeAndBack(t *testing.T) {
 	s, m := NewSite(t), readManual(t)
 	release := slices.Max(slices.Collect(maps.Keys(testbed.Releases)))
@@ -70,7 +70,7 @@ func TestUpgradeAndBack(t *testing.T) {
 		c.master1.Paste(m.wait[0])
 		c.awaitWrites()
 		c.client.Run("systemctl stop writers")
-		roll("take all back", m.back[1])
+		roll("take the client and the chunkservers back", m.back[1], "metalogger", "master2", "master1")
 		t.Logf("%d promises were kept", len(c.kept))
 	})
 }
