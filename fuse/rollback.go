@@ -16,15 +16,15 @@ import (
 )
 
 // When an asynchronous or direct write fails behind the size that the kernel knows, fuse_direct_IO truncates the file to
-// that size, and so would cut off what other mounts have written. Its SETATTR equals that of an ftruncate(2) in every
-// bit, and after EFAULT or a signal no WRITE precedes it. So the mount asks /proc what the thread does. Where that does
-// not tell, a SETATTR is a rollback if the call of a failed WRITE is not known to be over, or if it
-// names the kernel's size, and the file is longer.
+// that size, and so would undo other mounts' appends and truncations. Its SETATTR equals that of an ftruncate(2) in
+// every bit, and after EFAULT or a signal no WRITE precedes it. So the mount asks /proc what the thread does. Where that
+// does not tell, a SETATTR is a rollback if the call of a failed WRITE is not known to be over, or if it names the
+// kernel's size, and the file has another.
 //
 // A rollback gets EINTR, which the kernel ignores. A program that got it by mistake would know, and can try again.
 
-// refuseRollback fails if a SETATTR is such a rollback. If it may be one but the file is no longer, the file is extended
-// here, and set loses the size: a moment later a truncation might cut off an append.
+// refuseRollback fails if a SETATTR is such a rollback. If it may be one but the file has that size, set loses the
+// size: a moment later a truncation might cut off an append.
 func (f *fileSystem) refuseRollback(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) error {
 	if in.Valid&^(gofuse.FATTR_LOCKOWNER|gofuse.FATTR_KILL_SUIDGID) != gofuse.FATTR_SIZE|gofuse.FATTR_FH {
 		return nil
@@ -40,27 +40,31 @@ func (f *fileSystem) refuseRollback(ctx *transport.Request, in *gofuse.SetAttrIn
 	return f.refuseOldSize(ctx, in, set)
 }
 
-// refuseOldSize fails if a truncation may be to the kernel's size, while the file is longer.
+// refuseOldSize fails if a truncation may be to the kernel's size, while the file has another.
 func (f *fileSystem) refuseOldSize(ctx *transport.Request, in *gofuse.SetAttrIn, set *wire.SetAttr) error {
 	h := f.open.file(in.Fh)
 	if h == nil {
 		return nil
 	}
-	size := int64(in.Size)
-	if low, high := h.open.Size().LockedBounds(); f.barriers.work(in.NodeId) && size < h.open.Size().Passed() || size < low || size > high {
+	bounds := (*isize.State).LockedBounds
+	if f.barriers.work(in.NodeId) {
+		bounds = (*isize.State).Passed
+	}
+	if low, high := bounds(h.open.Size()); int64(in.Size) < low || int64(in.Size) > high {
 		return nil
 	}
 	n, err := f.client.GetAttr(ctx, h.Ino)
-	if err == nil && n.Attr.Size < in.Size {
-		err = h.file.Allocate(ctx, 0, int64(in.Size)-1, 1)
-	}
-	if err != nil || n.Attr.Size <= in.Size {
+	if err != nil || n.Attr.Size == in.Size {
 		set.Valid = set.Valid&^wire.SetSize | wire.SetMtimeNow
 		return err
 	}
 	// For a second attempt: the SETATTR before this one is over, and the kernel gets the size.
 	f.inodes.Question(h.Ino, isize.Truncate, &in.InHeader)
-	_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader)))
+	if n.Attr.Size < in.Size {
+		f.notify.QueueRefresh(ctx, h.open, &in.InHeader)
+	} else {
+		_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader)))
+	}
 	return status.Interrupted
 }
 
@@ -71,7 +75,7 @@ func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader
 	if !o.HasHandles() || h.Pid != 0 && proc.SeesCallers() {
 		return
 	}
-	if low, _ := o.Size().LockedBounds(); max(low, o.Size().Passed()) >= int64(a.Size) {
+	if low, high := o.Size().Passed(); low >= int64(a.Size) && high <= int64(a.Size) {
 		return
 	}
 	if _, known := proc.TruncatesInWrite(h.Pid); known {

@@ -262,6 +262,13 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 	return false
 }
 
+// QueueRefresh begins a Refresh for an asker that holds the inode's lock, and returns when that waits for the lock. So it
+// mostly precedes the asker's next call.
+func (n *Invalidator) QueueRefresh(ctx context.Context, o *Inode, asker *gofuse.InHeader) {
+	c := n.startCall(o, isize.SetAttr, asker, nil)
+	_ = o.pollUntil(ctx, c.running.Done, func() bool { return !c.busy() }) // the asker's call fails in any case
+}
+
 // revalidateFor is isize.Revalidate. Each further one for a question pauses longer, for the holder of the inode's lock.
 func (n *Invalidator) revalidateFor(ctx context.Context, q *Question) (*OwnCall, error) {
 	if q.pause > 0 {

@@ -47,8 +47,8 @@ type State struct {
 	pending   update
 
 	// Raise and Revalidate take no lock, so its holder may go by a size outside those bounds. See LockedBounds.
-	floor, ceiling int64
-	passed         int64 // see Passed
+	floor, ceiling        int64
+	passed, passedCeiling int64 // see Passed
 
 	latest int64  // the size that was last reported to the kernel
 	gen    uint32 // counts those reports
@@ -102,7 +102,7 @@ func (s *State) Open(a Attr, grew, shrank bool) {
 	if shrank {
 		s.high = Max
 	}
-	s.floor, s.ceiling, s.passed = s.low, 0, 0
+	s.floor, s.ceiling, s.passed, s.passedCeiling = s.low, 0, 0, 0
 }
 
 // Forget notes that the kernel may have missed an answer, or takes one that was not prepared.
@@ -136,13 +136,17 @@ func (s *State) Pass(before *State, sure bool) {
 	if s.gen != before.gen {
 		return
 	}
-	if s.passed = min(s.low, before.low); sure {
+	if s.passed, s.passedCeiling = min(s.low, before.low), before.high; sure {
 		s.unlocked()
 	}
 }
 
-// Passed is a lower bound for LockedBounds, if the caller of Pass was right.
-func (s *State) Passed() int64 { return s.passed }
+// Passed narrows LockedBounds, if the caller of Pass was right.
+func (s *State) Passed() (low, high int64) {
+	narrow := *s
+	narrow.floor, narrow.ceiling = max(s.floor, s.passed), min(s.ceiling, s.passedCeiling)
+	return narrow.LockedBounds()
+}
 
 // Changing says whether a request between Begin and End is in work.
 func (s *State) Changing() bool { return s.changes > 0 }
@@ -197,7 +201,7 @@ func (s *State) set(thread uint32, a Attr) {
 	drops := a.Size < s.high || s.disturbed && a.Size > s.low
 	s.report(a.Size)
 	s.high, s.pending = max(s.high, a.Size), update{thread, a.Size, a.Size, true, a.Access, drops}
-	s.floor, s.ceiling = a.Size, 0
+	s.floor, s.ceiling, s.passedCeiling = a.Size, 0, 0
 	if s.access != a.Access {
 		s.access = unknown
 	}
@@ -209,7 +213,7 @@ func (s *State) set(thread uint32, a Attr) {
 // Measured notes what the kernel has just now. No Raise may be under way.
 func (s *State) Measured(a Attr) {
 	if !s.pending.exact && s.writable() && a.Size < s.high {
-		s.ceiling = max(s.ceiling, s.high)
+		s.ceiling, s.passedCeiling = max(s.ceiling, s.high), max(s.passedCeiling, s.high)
 	}
 	s.high = max(a.Size, s.pending.size)
 	if s.reached(a.Size); !s.pending.exact {

@@ -4,19 +4,25 @@ import "testing"
 
 // A size that was reported around a barrier may be the one that the next holder of the lock has read.
 func TestPassed(t *testing.T) {
-	var s State
+	s := State{Direct: 1}
 	s.Open(Attr{Size: 10}, false, false)
 	before := s
 	s.report(5)
-	s.reached(5)
-	if s.Pass(&before, false); s.Passed() != 0 {
-		t.Errorf("an overtaken barrier gives the bound %d", s.Passed())
+	want := func(when string, low, high int64) {
+		t.Helper()
+		if l, h := s.Passed(); l != low || h != high {
+			t.Errorf("%s the bounds are %d and %d, want %d and %d", when, l, h, low, high)
+		}
 	}
+	s.Measured(Attr{Size: 5})
+	s.Pass(&before, false)
+	want("after an overtaken barrier", 5, 10)
+	s.report(8)
+	s.Measured(Attr{Size: 8})
 	before = s
-	if s.Pass(&before, false); s.Passed() != 5 {
-		t.Errorf("a barrier gives the bound %d, want 5", s.Passed())
-	}
-	if s.report(2); s.Passed() != 2 {
-		t.Errorf("the bound is %d after a size of 2", s.Passed())
-	}
+	s.Pass(&before, false)
+	want("after a barrier", 8, 8)
+	s.report(2)
+	s.Measured(Attr{Size: 2})
+	want("after a lower size", 2, 8)
 }

@@ -149,10 +149,7 @@ func Record(mounts []Mount, name string, rows calls.Selection, mix Mix, seed uin
 			if m.Released {
 				p.rows = rows.Where(suitsRelease)
 			}
-			// With hidden callers, a write from a bad buffer can undo a truncation (docs/reference/known-faults.md).
-			if p.rows = p.rows.For(m.Limits); m.Hidden && s.Truncations {
-				p.rows = p.rows.Without(calls.BadBuffer)
-			}
+			p.rows = p.rows.For(m.Limits)
 			p.file = p.rows.File(filepath.Join(p.dir, "file"))
 			programs, err = append(programs, p), p.file.OpenAll()
 		}

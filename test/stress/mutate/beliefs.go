@@ -10,6 +10,8 @@ var beliefMutations = []aimed{
 		"return f.refuseOldSize(ctx, in, set)", "return nil"}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
 	{mutation{"belief-rollback-races", "their rollback cuts off an append of the same moment", "fuse/rollback.go",
 		"set.Valid&^wire.SetSize | ", "set.Valid | "}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
+	{mutation{"belief-rollback-extends", "their rollback undoes another mount's truncation", "fuse/rollback.go",
+		"f.notify.QueueRefresh(ctx, h.open, &in.InHeader)", "return nil"}, onMounts("^TestFailedWriteCutsNothing$/hidden")},
 	{mutation{"belief-rename-mapped", "a rename overtakes stores into a mapping", "fuse/ops_names.go",
 		"	f.writeStoresByName(ctx, from)\n", ""}, onMounts("^TestNameFollowsMappedStores$")},
 	{mutation{"belief-name-applied", "a late answer undoes the expiry of a name", "fuse/internal/cache/dirs.go",

@@ -68,6 +68,19 @@ func testTruncationAfterAppend(t *testing.T, p pair) {
 		must(t, unix.Ftruncate(int(f.Fd()), 0))
 		wantText(t, there, "")
 	}
+	for _, allocates := range []bool{false, true} {
+		must(t, unix.Ftruncate(int(f.Fd()), 3))
+		if allocates { // the kernel then no longer asks for the file's capabilities before a truncation
+			must(t, unix.Fallocate(int(f.Fd()), 0, 0, 3))
+		}
+		must(t, os.Truncate(there, 0))
+		err := unix.Ftruncate(int(f.Fd()), 3)
+		for tries := 0; allocates && err == unix.EINTR && tries < 100; tries++ {
+			err = unix.Ftruncate(int(f.Fd()), 3)
+		}
+		must(t, err)
+		wantText(t, there, "\x00\x00\x00")
+	}
 }
 
 // A new mode takes effect although another mount is writing the file, so that a revocation overtakes the answer with

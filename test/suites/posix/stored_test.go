@@ -66,6 +66,12 @@ func TestFailedWriteCutsNothing(t *testing.T) {
 			_, err := a.Do(r, calls.Args{N: 4096})
 			must(t, err)
 			wantText(t, b.Path, "synced")
+
+			stat(t, a.Path)
+			must(t, os.Truncate(b.Path, 4))
+			_, err = a.Do(r, calls.Args{Off: 4096, N: 4096})
+			must(t, err)
+			wantText(t, b.Path, "sync")
 		})
 
 		eachCall(t, p, "aio,EFAULT/O_DIRECT$", func(t *testing.T, r *calls.Row, a, b *calls.File) {
