@@ -103,11 +103,14 @@ func (f *File) call(r *Row, fd int, a Args) (Result, error) {
 	}
 	f.rows.counts[r].Add(1)
 	got, err := r.call(f, fd, a)
-	if err == unix.EINTR && r.Effect == Truncate && r.via != byName && f.rows.limits.Hidden {
-		return r.call(f, fd, a)
+	for tries := 1; err == unix.EINTR && r.Effect == Truncate && r.via != byName && f.rows.limits.Hidden && tries < truncateTries; tries++ {
+		got, err = r.call(f, fd, a)
 	}
 	return got, err
 }
+
+// truncateTries bounds the attempts of an ftruncate under Limits.Hidden. Each may meet another mount's change of the size.
+const truncateTries = 8
 
 // Open is open(2) with O_CLOEXEC. Unlike package os it makes no other call.
 func Open(path string, flags int) (int, error) { return unix.Open(path, flags|unix.O_CLOEXEC, 0o644) }

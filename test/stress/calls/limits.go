@@ -10,7 +10,7 @@ type Limits struct {
 	// ReadOnly leaves only the rows that change nothing. They open with O_RDONLY, and take shared locks.
 	ReadOnly bool
 	// Hidden means that the mount cannot see its callers' system calls in /proc. It may then ignore RWF_APPEND and
-	// RWF_NOAPPEND, and refuse ftruncate once with EINTR (docs/reference/known-faults.md).
+	// RWF_NOAPPEND, and refuse ftruncate with EINTR (docs/reference/known-faults.md).
 	Hidden bool
 	// Direct means that the mount's files bypass the page cache.
 	Direct bool
