@@ -21,13 +21,13 @@ func (c *change) checkOvertaken() error {
 	if overtaken == nil {
 		return nil
 	}
-	if !meant || slices.ContainsFunc(targets[:], overtaken) {
-		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
-	}
 	for _, ino := range targets {
 		if l.conflicts.LoggedByOthers(ino, c.s.id) {
 			return l.awaitApplied(c, ino)
 		}
+	}
+	if !meant || slices.ContainsFunc(targets[:], overtaken) {
+		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
 	}
 	return nil
 }
