@@ -53,7 +53,7 @@ func (c *Client) GetAttr(ctx context.Context, ino inode.Ino) (Node, error) {
 func (n *node) missing(err error) {
 	if status.CodeOf(err) == status.Stale {
 		n.mu.Lock()
-		n.bury()
+		n.proto.Free()
 		n.mu.Unlock()
 	}
 }

@@ -130,13 +130,13 @@ func (n nodeOwner) Outdated() {
 	n.forgetCached()
 }
 
-func (n nodeOwner) Burying() {
+func (n nodeOwner) BeforeFree() {
 	if n.data != nil {
 		n.reportLeft()
 	}
 }
 
-func (n nodeOwner) Buried() {
+func (n nodeOwner) AfterFree() {
 	n.xattrs.clear()
 	n.dropNames()
 	if n.data != nil {

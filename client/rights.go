@@ -62,10 +62,7 @@ func (n *node) endHold() {
 	n.proto.EndHold()
 }
 
-// bury notes that the inode exists no more. mu is held.
-func (n *node) bury() { n.proto.Bury() }
-
-// reportLeft fails the writes that a buried file has not delivered, if it may exist outside the root of a credential.
+// reportLeft fails the writes that a freed file has not delivered, if it may exist outside the root of a credential.
 // mu is held.
 func (n *node) reportLeft() {
 	if n.c.Rule() == nil || !n.life.Linked() || n.data.Secured() || !n.data.Undelivered() && !n.data.Stranded() {

@@ -155,7 +155,7 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 	case f.life.Freed():
 		return nil
 	case Gone(err):
-		f.Bury()
+		f.Free()
 		return nil // the file is gone, so there is nothing to commit
 	case status.CodeOf(err) == status.NoLease:
 		return err

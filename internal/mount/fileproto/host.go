@@ -88,7 +88,7 @@ type Monitor interface {
 
 // Writer is the part of an Owner that talks to chunkservers, and accounts for what is written.
 type Writer interface {
-	// Start starts an effect other than Wake and Bury.
+	// Start starts an effect other than Wake and writeback.Bury.
 	Start(*writeback.Effect)
 	// Work carries out the write-back steps of a chunk on the caller's goroutine; see Inode.Step.
 	Work(context.Context, *writeback.Chunk)
@@ -121,9 +121,9 @@ type Cache interface {
 	// Outdated drops the cached file data. If the file is closed, the kernel must drop its pages before a program can
 	// reach them again.
 	Outdated()
-	// Burying is called before the inode is marked as gone, while it still has its dirty data. Buried is called after.
-	Burying()
-	Buried()
+	// BeforeFree is called before the inode is marked as gone, while it still has its dirty data. AfterFree is called after.
+	BeforeFree()
+	AfterFree()
 	// Cutting is called before the master is asked to truncate or extend the file.
 	Cutting(size uint64)
 	// Resizing is called after the master has changed the size, before the local size changes. WasSet is called after

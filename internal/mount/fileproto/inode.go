@@ -114,7 +114,7 @@ func (f *Inode) Dispatch() {
 			case writeback.Wake:
 				f.owner.Wake()
 			case writeback.Bury:
-				f.Bury()
+				f.Free()
 			default:
 				f.owner.Start(e)
 			}
@@ -160,9 +160,9 @@ func (f *Inode) AwaitMade(ctx context.Context) error {
 	return nil
 }
 
-// Bury marks the inode as gone, and drops its capabilities, cached data and dirty data.
-func (f *Inode) Bury() {
-	f.owner.Burying()
+// Free marks the inode as gone, and drops its capabilities, cached data and dirty data.
+func (f *Inode) Free() {
+	f.owner.BeforeFree()
 	f.life.Free()
 	*f.known = false
 	f.caps.Drop(caps.All)
@@ -172,7 +172,7 @@ func (f *Inode) Bury() {
 	if f.data != nil {
 		f.data.Discard()
 	}
-	f.owner.Buried()
+	f.owner.AfterFree()
 	f.owner.Wake()
 }
 

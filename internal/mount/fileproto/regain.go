@@ -41,7 +41,7 @@ func (f *Inode) regain() {
 	f.owner.Observe(Deciding, err)
 	switch {
 	case Gone(err):
-		f.Bury()
+		f.Free()
 	case Forbidden(err): // the file was made immutable meanwhile, or the credential's rule has changed
 		f.denied(err)
 	case err != nil:

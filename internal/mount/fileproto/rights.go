@@ -266,7 +266,7 @@ func (f *Inode) acquire(ctx context.Context, r inode.Rights, ifFree bool) (got b
 	f.caps.Told(r)
 	f.owner.Wake()
 	if Gone(err) {
-		f.Bury()
+		f.Free()
 	}
 	return got, err
 }

@@ -149,7 +149,7 @@ func (f *Inode) acquireChunk(ctx context.Context, index uint32, k *chunkLock) (g
 	s.tidy(index, k)
 	f.owner.Wake()
 	if Gone(err) {
-		f.Bury()
+		f.Free()
 	}
 	return got, err
 }

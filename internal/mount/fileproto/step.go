@@ -11,7 +11,7 @@ import (
 // and the steps of a stripe are left to the caller. It returns false if no step is left.
 func (f *Inode) Step(w *writeback.Chunk, s *writeback.Step) bool {
 	host := f.m.Host
-	f.Dispatch() // the outcome of the last step may have buried the inode
+	f.Dispatch() // the outcome of the last step may have freed the inode
 	if f.over() {
 		w.Stop()
 		return false

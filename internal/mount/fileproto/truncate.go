@@ -104,7 +104,7 @@ func (f *Inode) sendSet(ctx context.Context, set *wire.SetAttr, answered func(Ca
 		d.Unclaim()
 	}
 	if Gone(err) {
-		f.Bury()
+		f.Free()
 	}
 	return err
 }

@@ -44,7 +44,7 @@ type Action uint8
 // The actions, which may be combined.
 const (
 	Release Action = 1 << iota // have the master told soon that the inode is closed here
-	Bury                       // drop the inode with its unsent writes
+	Free                       // drop the inode with its unsent writes
 	Forget                     // drop what is cached of the trashed inode, and call Forgotten
 	Ask                        // ask the master whether the orphan exists, and call Exists or Free
 )
@@ -196,7 +196,7 @@ func (l *Inode) closed(unsent bool) (todo Action) {
 	case l.hold == heldForKernel:
 		l.state = Orphan
 	default:
-		todo |= Bury
+		todo |= Free
 	}
 	return todo
 }
@@ -305,7 +305,7 @@ func (l *Inode) EndRelease(unsent bool) Action {
 	case l.state == MaybeFreed, l.state == Orphan && unsent:
 		return Ask
 	case l.state == Orphan:
-		return Bury
+		return Free
 	case l.state == Trashed && !unsent:
 		return Forget
 	}

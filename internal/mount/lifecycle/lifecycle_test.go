@@ -60,7 +60,7 @@ func TestLives(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"a closed file is removed": {
 			{"unlink", unlinking(false, 0), 0, Orphan, false},
-			{"answer", unlinked(false, false, 0), Bury, Orphan, false},
+			{"answer", unlinked(false, false, 0), Free, Orphan, false},
 			free,
 			{"late attributes", quiet(func(l *Inode) { l.Learn(&inode.Attr{Nlink: 1}) }), 0, Freed, false},
 			{"a name", quiet(func(l *Inode) { l.Found(&inode.Attr{Nlink: 1}) }), 0, Linked, true},

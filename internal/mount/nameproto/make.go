@@ -139,7 +139,7 @@ func (c *creation) install(k fileproto.Call, n *Inode, err error) {
 			n.endAsync(false)
 		}
 		if err != nil {
-			n.Bury()
+			n.Free()
 		} else {
 			c.installInode(k, n)
 		}

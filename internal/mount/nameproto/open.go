@@ -105,8 +105,8 @@ func (n *Inode) Close(late bool) {
 
 // carryOut does what a transition asks for, except lifecycle.Ask.
 func (n *Inode) carryOut(todo lifecycle.Action) {
-	if todo&(lifecycle.Bury|lifecycle.Forget) != 0 {
-		n.Bury()
+	if todo&(lifecycle.Free|lifecycle.Forget) != 0 {
+		n.Free()
 	}
 	if todo&lifecycle.Forget != 0 {
 		n.owner.Forget()
@@ -227,7 +227,7 @@ func (n *Inode) endRelease() {
 		}
 	})
 	if fileproto.Gone(err) {
-		n.Bury()
+		n.Free()
 	} else {
 		n.Life().Exists()
 	}

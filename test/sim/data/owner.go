@@ -205,10 +205,10 @@ func (f fileOwner) Forget() {
 }
 
 func (f fileOwner) Resizing(uint64) { f.cache.empty() }
-func (f fileOwner) Buried()         { f.cache.empty() } // programs get no further than ESTALE
+func (f fileOwner) AfterFree()      { f.cache.empty() } // programs get no further than ESTALE
 
-// Burying is for a removed file, or one that has left the directory of the mount's credential.
-func (f fileOwner) Burying() {
+// BeforeFree is for a removed file, or one that has left the directory of the mount's credential.
+func (f fileOwner) BeforeFree() {
 	m, d := f.m, &f.data
 	if f.checkLoss(); m.guest == nil && !m.w.plan.ruinous && !m.w.plan.lives {
 		m.w.Failf("%s: file %d is taken for gone", m.host, f.ino)
