@@ -67,10 +67,11 @@ func (q *toolQuestion) confine(row toolRow) error {
 	return nil
 }
 
-// privileged says whether the process could mount the whole file system itself.
+// privileged says whether the process could mount the whole file system itself. The capabilities of a process
+// outside the mount's PID namespace are unknown.
 func (q *toolQuestion) privileged() bool {
 	if q.who.Uid == 0 {
-		return droppedBy(&q.who)&(1<<unix.CAP_SYS_ADMIN) == 0
+		return q.who.Pid != 0 && droppedBy(&q.who)&(1<<unix.CAP_SYS_ADMIN) == 0
 	}
 	return int(q.who.Uid) == os.Geteuid()
 }

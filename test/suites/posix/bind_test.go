@@ -267,4 +267,10 @@ func TestBindMountOfUnseenCallers(t *testing.T) {
 	r, err := target(t, writable).Set(t.Context(), wire.TreeArgs{Trash: &seconds}, nil)
 	must(t, err)
 	want(t, "changed through the writable mount", r.Changed, 1)
+
+	c := newConfinement(t, mnt, "top")
+	if err := askMount(open(t, bind(t, c.dir), os.O_RDONLY), wire.Tool{What: wire.AskPaths},
+		wire.PathsArgs{Ino: c.inos["out"]}, &wire.PathsReply{}); err == nil {
+		t.Error("root, whose capabilities the mount cannot see, reaches a file outside of its bind mount")
+	}
 }
