@@ -11,8 +11,8 @@ import (
 	"github.com/varvefs/varve/fuse/internal/options"
 )
 
-// Remount changes the options of a mount that the kernel minds; what words do not name stays. After
-// a change to read-only all that programs have written is on disk, as after an unmount.
+// Remount changes the options of a mount that the kernel minds; what words do not name stays. A change
+// to read-only waits for what programs have written, as an unmount does.
 func Remount(dir, words string) error {
 	abs, err := findMountpoint(dir)
 	if err != nil {

@@ -60,10 +60,10 @@ func (f *fileSystem) refuseOldSize(ctx *transport.Request, in *gofuse.SetAttrIn,
 	}
 	// For a second attempt: the SETATTR before this one is over, and the kernel gets the size.
 	f.inodes.Question(h.Ino, isize.Truncate, &in.InHeader)
-	if n.Attr.Size < in.Size {
-		f.notify.QueueRefresh(ctx, h.open, &in.InHeader)
-	} else {
+	if n.Attr.Size > in.Size {
 		_, _ = f.updateSize(ctx, h.Ino, new(f.inodes.Question(h.Ino, isize.Locked, &in.InHeader)))
+	} else if !f.notify.QueueRefresh(ctx, h.open, &in.InHeader) {
+		return status.IO // a second attempt would fare no better
 	}
 	return status.Interrupted
 }
@@ -75,16 +75,19 @@ func (f *fileSystem) beforeTruncation(ctx *transport.Request, h *gofuse.InHeader
 	if !o.HasHandles() || h.Pid != 0 && proc.SeesCallers() {
 		return
 	}
-	if low, high := o.Size().Passed(); low >= int64(a.Size) && high <= int64(a.Size) {
+	low, high := o.Size().Passed()
+	if low >= int64(a.Size) && high <= int64(a.Size) {
 		return
 	}
 	if _, known := proc.TruncatesInWrite(h.Pid); known {
 		return
 	}
 	free := func() bool { return f.barriers.begin(h.NodeId).passed() }
-	if ctx.Waits(); o.Pass(free, f.barriers.block.Load()) { // else a write asks, or one is in work
+	if ctx.Waits(); o.Pass(free, f.barriers.block.Load()) {
 		f.catchUp(ctx, a.Ino, h)
 		o.Pass(free, false)
+	} else if high > int64(a.Size) { // a write asks, or one is in work. No write lowers the size, so each would come here
+		f.notify.QueueRefresh(ctx, o, h)
 	}
 }
 

@@ -263,10 +263,11 @@ func (n *Invalidator) Refresh(ctx context.Context, attr *inode.Attr, asker *gofu
 }
 
 // QueueRefresh begins a Refresh for an asker that holds the inode's lock, and returns when that waits for the lock. So it
-// mostly precedes the asker's next call.
-func (n *Invalidator) QueueRefresh(ctx context.Context, o *Inode, asker *gofuse.InHeader) {
+// mostly precedes the asker's next call. It reports false if the mount cannot reach the file, and waiting will not help.
+func (n *Invalidator) QueueRefresh(ctx context.Context, o *Inode, asker *gofuse.InHeader) bool {
 	c := n.startCall(o, isize.SetAttr, asker, nil)
-	_ = o.pollUntil(ctx, c.running.Done, func() bool { return !c.busy() }) // the asker's call fails in any case
+	_ = o.pollUntil(ctx, c.running.Done, func() bool { return !c.busy() }) // the asker meets the end of ctx, too
+	return !c.running.Over() || c.err == nil || c.err == errRootLocked || c.thread.Load() != 0
 }
 
 // revalidateFor is isize.Revalidate. Each further one for a question pauses longer, for the holder of the inode's lock.

@@ -110,7 +110,7 @@ func (f *File) call(r *Row, fd int, a Args) (Result, error) {
 }
 
 // truncateTries bounds the attempts of an ftruncate under Limits.Hidden. Each may meet another mount's change of the size.
-const truncateTries = 8
+const truncateTries = 100
 
 // Open is open(2) with O_CLOEXEC. Unlike package os it makes no other call.
 func Open(path string, flags int) (int, error) { return unix.Open(path, flags|unix.O_CLOEXEC, 0o644) }

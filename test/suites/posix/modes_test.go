@@ -2,6 +2,7 @@ package posix_test
 
 import (
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -81,6 +82,20 @@ func testTruncationAfterAppend(t *testing.T, p pair) {
 		must(t, err)
 		wantText(t, there, "\x00\x00\x00")
 	}
+}
+
+// A mount that cannot lower the kernel's size says so, since a second ftruncate would fare no better.
+func TestExtensionOnACoveredMount(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	dir, there := c.MountWith(t, rig.MountOptions{Lacks: []uintptr{unix.CAP_SYS_PTRACE}}).Dir, c.Mount(t)+"/f"
+	write(t, there, "long")
+	f := open(t, dir+"/f", os.O_RDWR)
+	must(t, unix.Mount("none", dir, "tmpfs", 0, ""))
+	defer func() { must(t, unix.Unmount(dir, 0)) }()
+	must(t, os.Truncate(there, 1))
+	want(t, "ftruncate", unix.Ftruncate(int(f.Fd()), 4), error(unix.EIO))
+	must(t, unix.Truncate("/proc/self/fd/"+strconv.Itoa(int(f.Fd())), 4))
+	wantText(t, there, "l\x00\x00\x00")
 }
 
 // A new mode takes effect although another mount is writing the file, so that a revocation overtakes the answer with

@@ -92,7 +92,7 @@ func UnhelperCommand(name string) *cobra.Command {
 	c := &cobra.Command{
 		Use:   name + " DIR",
 		Short: "unmount the file system for umount(8)",
-		Long:  "Unmount the file system for umount(8), and return when what programs have written and closed is on disk.",
+		Long:  "Unmount the file system for umount(8), and wait while what programs have written and closed makes progress to the disks.",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			err := fuse.Unmount(args[0], lazy, force)
