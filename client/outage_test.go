@@ -12,19 +12,24 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+// mountsForAnOutage starts a cluster with short session leases. Mount a keeps its writes, and reaches the master by p.
+func mountsForAnOutage(t *testing.T) (a, b *Client, p *proxy) {
+	cl := startCluster(t, 1, false)
+	cl.StopMaster()
+	cl.Options.SessionLease, cl.Options.SessionKeep = time.Second, 0
+	cl.StartMaster()
+	p = startProxy(t, cl.ClientAddr)
+	a = cl.connect(func(c *Config) { c.Masters, c.MaxDirty = []string{p.ln.Addr().String()}, time.Hour })
+	return a, cl.connect(nil), p
+}
+
 // A mount is cut off for so long that another one gets a lock of its. It loses that lock and its writes to files that
 // the other has changed or locked, and nothing else.
 func TestLongOutage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for six leases; not with -short")
 	}
-	cl := startCluster(t, 1, false)
-	cl.StopMaster()
-	cl.Options.SessionLease, cl.Options.SessionKeep = time.Second, 0
-	cl.StartMaster()
-	p := startProxy(t, cl.ClientAddr)
-	a := cl.connect(func(c *Config) { c.Masters, c.MaxDirty = []string{p.ln.Addr().String()}, time.Hour })
-	b := cl.connect(nil)
+	a, b, p := mountsForAnOutage(t)
 	files := map[string]*File{}
 	for _, name := range []string{"untouched", "unlinked", "read", "grown", "changed", "waited for", "locked"} {
 		f := create(t, a, name)
@@ -81,13 +86,7 @@ func TestLongOutage(t *testing.T) {
 
 // A mode that waits for a Commit does not undo the chmod of another mount, and the bytes are written all the same.
 func TestOldModeAfterAnOutage(t *testing.T) {
-	cl := startCluster(t, 1, false)
-	cl.StopMaster()
-	cl.Options.SessionLease, cl.Options.SessionKeep = time.Second, 0
-	cl.StartMaster()
-	p := startProxy(t, cl.ClientAddr)
-	a := cl.connect(func(c *Config) { c.Masters, c.MaxDirty = []string{p.ln.Addr().String()}, time.Hour })
-	b := cl.connect(nil)
+	a, b, p := mountsForAnOutage(t)
 	chmod := func(c *Client, f *File, mode uint32) {
 		_, err := c.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: mode})
 		noError(t, err)
