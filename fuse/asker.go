@@ -3,6 +3,7 @@ package fuse
 import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+	"math"
 
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/transport"
@@ -26,7 +27,7 @@ func droppedBy(who *gofuse.Caller) uint64 {
 	}
 	var caps [2]unix.CapUserData
 	if unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3, Pid: int32(who.Pid)}, &caps[0]) != nil {
-		return 0
+		return math.MaxUint64
 	}
 	return uint64(^caps[0].Effective) // those that concern files are all among the first 32
 }

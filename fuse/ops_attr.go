@@ -26,7 +26,11 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 		return f.answerOwn(cancel, own, &in.InHeader, out)
 	}
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
-	n, ttl, err := f.tellAttr(f.context(cancel, &in.InHeader), &in.InHeader, in.Flags()&gofuse.FUSE_GETATTR_FH != 0)
+	var by *handle
+	if in.Flags()&gofuse.FUSE_GETATTR_FH != 0 {
+		by = f.open.file(in.Fh())
+	}
+	n, ttl, err := f.tellAttr(f.context(cancel, &in.InHeader), &in.InHeader, by)
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
@@ -36,10 +40,11 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 }
 
 // tellAttr gets attributes for an answer, and sees to it that the kernel has them even if it discards that answer.
-func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, forRead bool) (client.Node, time.Duration, error) {
+// by is the handle of a read or an lseek, or nil.
+func (f *fileSystem) tellAttr(ctx *transport.Request, h *gofuse.InHeader, by *handle) (client.Node, time.Duration, error) {
 	q := f.inodes.Question(f.nodes.Ino(h.NodeId), isize.Stat, h)
-	if forRead {
-		q.ForRead()
+	if by != nil {
+		q.Through(by.Direct)
 	}
 	for {
 		n, err := f.getAttr(ctx, h)
@@ -91,7 +96,7 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client
 // Statx is asked for when somebody wants to know the time of birth.
 func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofuse.StatxOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
-	n, ttl, err := f.tellAttr(f.context(cancel, &in.InHeader), &in.InHeader, false)
+	n, ttl, err := f.tellAttr(f.context(cancel, &in.InHeader), &in.InHeader, nil)
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}

@@ -46,7 +46,7 @@ func (f *fileSystem) refreshRights(ctx *transport.Request, h *gofuse.InHeader, a
 		return
 	}
 	// If the caller holds the inode's lock, the refresh would follow its call, and keep the mount busy.
-	if ctx.Waits(); proc.HoldsNoFileLock(h.Pid, false) || f.barriers.begin(h.NodeId).passed() {
+	if ctx.Waits(); proc.FileLockOf(h.Pid, false) == proc.LockNotHeld || f.barriers.begin(h.NodeId).passed() {
 		if again := f.notify.Refresh(ctx, f.shown(h, a), h); !again {
 			f.copies.Refreshed(a)
 		}

@@ -54,6 +54,7 @@ type Question struct {
 
 	kind    isize.Kind
 	forRead bool   // or for lseek(2), which holds the inode's lock
+	seeks   bool   // it is lseek(2)
 	o       *Inode // nil: it is not open
 	notices uint64
 	size    isize.Request

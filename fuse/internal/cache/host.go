@@ -30,7 +30,7 @@ type Host interface {
 	State(thread uint32) proc.State
 	Walk(thread uint32) proc.Walk
 	RunTime(thread uint32) (d time.Duration, known bool)
-	HoldsNoFileLock(thread uint32, forRead bool) bool
+	FileLock(thread uint32, forRead bool) proc.FileLock
 
 	OnThread(run func(inRequests, inProc uint32)) // the numbers of a thread that runs nothing else meanwhile
 	OpensHandles() bool
@@ -51,7 +51,7 @@ func (linux) Shows(t uint32) bool                         { return proc.Shows(t)
 func (linux) Walk(t uint32) proc.Walk                     { return proc.WalkOf(t) }
 func (linux) State(t uint32) proc.State                   { return proc.StateOf(t) }
 func (linux) RunTime(t uint32) (time.Duration, bool)      { return proc.RunTime(t) }
-func (linux) HoldsNoFileLock(t uint32, forRead bool) bool { return proc.HoldsNoFileLock(t, forRead) }
+func (linux) FileLock(t uint32, read bool) proc.FileLock  { return proc.FileLockOf(t, read) }
 func (linux) OpensHandles() bool                          { return self.OpensHandles() }
 
 func (linux) Sleep(d time.Duration, done <-chan struct{}) bool {

@@ -36,8 +36,11 @@ func (r *readers) add(thread uint32) {
 	*r = append(*r, thread)
 }
 
-// ForRead notes that the asker is about to read.
-func (q *Question) ForRead() {
+// Through notes that the asker is about to read or to seek through a handle. A read around the page cache asks nothing.
+func (q *Question) Through(direct bool) {
+	if q.seeks = direct; direct {
+		return
+	}
 	q.forRead = true
 	if o := q.o; o != nil {
 		o.mu.Lock()

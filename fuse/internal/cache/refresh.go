@@ -284,16 +284,21 @@ func (n *Invalidator) revalidateFor(ctx context.Context, q *Question) (*OwnCall,
 	return c, err
 }
 
-// refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself may hold
-// that, as for SEEK_END.
+// refreshFor is isize.Refresh for the attributes a. It does not wait for the inode's lock if the asker itself holds
+// that, as for SEEK_END, and only for a while if that is unknown.
 func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr) error {
 	c, begin, unlocked := n.startCall(q.o, isize.SetAttr, q.Asker, nil), q.o.host.Now(), q.kind == isize.Unlocked
 	err := q.o.pollUntil(ctx, c.running.Done, func() bool {
 		if !c.blocked() || q.o.lockedForUs() || !unlocked && q.o.host.State(q.Asker.Pid) == proc.Runnable {
 			return c.running.Over() // /proc does not tell the call of a thread that runs
 		}
-		unlocked = unlocked || q.o.host.HoldsNoFileLock(q.Asker.Pid, q.forRead)
-		return !unlocked || q.o.since(begin) > Patience && n.mayAwaitItself(c, a)
+		if !unlocked {
+			lock := q.o.host.FileLock(q.Asker.Pid, q.forRead)
+			if unlocked = lock == proc.LockNotHeld; !unlocked {
+				return lock == proc.LockMayBeHeld || q.o.since(begin) >= q.unknownPatience(a.Size)
+			}
+		}
+		return q.o.since(begin) > Patience && n.mayAwaitItself(c, a)
 	})
 	if !c.running.Over() {
 		q.queued = c
@@ -301,6 +306,24 @@ func (n *Invalidator) refreshFor(ctx context.Context, q *Question, a isize.Attr)
 		q.size.Ready()
 	}
 	return err
+}
+
+// seekPatience is how long a read waits for the inode's lock if it cannot be told from SEEK_END, which holds that.
+const seekPatience = 50 * time.Millisecond
+
+// unknownPatience is how long an asker that may hold the inode's lock waits for it. A size that changes beside another
+// holder can leave wrong bytes in the pages.
+func (q *Question) unknownPatience(size int64) time.Duration {
+	o := q.o
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch low, high := o.size.Bounds(); {
+	case q.seeks, low == size && high == size, o.handles.cached == 0 && o.size.Mappable == 0:
+		return 0
+	case q.forRead:
+		return seekPatience
+	}
+	return Patience // stat or a check of permissions, which holds the lock only in rare calls such as setxattr
 }
 
 // lockedForUs says whether the inode's lock is held for a change that is in work, or for a Refresh.

@@ -130,9 +130,12 @@ func (w *world) RunTime(id uint32) (time.Duration, bool) {
 	return 0, false
 }
 
-func (w *world) HoldsNoFileLock(id uint32, _ bool) bool {
+func (w *world) FileLock(id uint32, _ bool) proc.FileLock {
 	t := w.look(id)
-	return t != nil && !w.noCalls && (w.kernel.owner != t || t.disguised)
+	if t == nil || w.noCalls {
+		return proc.LockUnknown
+	}
+	return pick(w.kernel.owner != t || t.disguised, proc.LockNotHeld, proc.LockMayBeHeld)
 }
 
 func (w *world) OnThread(run func(inRequests, inProc uint32)) {
@@ -229,7 +232,7 @@ func (w *world) serveGetAttr(t *thread, forRead bool) (a answer) {
 		}
 		q := w.mount.Inodes.Question(ino, isize.Stat, h)
 		if forRead {
-			q.ForRead()
+			q.Through(w.bypass)
 		}
 		a = w.prepare(t, &q)
 		a.valid = a.valid && q.Answer(time.Hour) > 0

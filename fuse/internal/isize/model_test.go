@@ -218,7 +218,7 @@ func (s scenario) allowed(stall bool) (all fault) {
 		writes    = s.has(appendCached, pwrite)
 		extends   = writes || s.has(appendDirect, pwriteDirect)
 		grows     = s.kernel < s.file || extends || s.has(otherAppend)
-		lockless  = s.host.noCalls && resized // the mount may have to change the size beside the lock's holder
+		lockless  = s.host.noCalls && resized && stall // the mount may have to change the size beside the lock's holder
 		untracked = s.host.noCallers || s.host.noProc
 	)
 	for _, c := range []struct {
@@ -228,7 +228,7 @@ func (s scenario) allowed(stall bool) (all fault) {
 		{interrupted, shrinks && (extends && resized || stall || lockless && s.has(truncate))},
 		{zeros, grows && (s.has(mapped) || untracked) && !s.host.bypass},
 		{zeros, lockless && !s.host.bypass && s.has(pwrite, truncate, touch)},
-		{wrongRecord, lockless && s.has(appendCached)},
+		{wrongRecord, (lockless || untracked && resized) && s.has(appendCached)},
 		{wrongStore, lockless && s.has(mapped)},
 		{oldMode, s.host.noCalls && stall && s.has(otherChmod) && (writes || s.has(truncate))},
 		{wrongSize, s.host.noHandles && s.has(unlink)},
@@ -315,6 +315,9 @@ func TestScenarios(t *testing.T) {
 		"OutdatedRead":       {from(trimmed, readInside, touch, otherAppend), 5000},
 		"OutgrownClearing":   {from(trimmed, readInside, seekEnd, appendDirect).on(oldNoProc), 3000},
 		"WriteInsideTheEnd":  {from(shortened, stat, pwrite, otherTruncate).on(oldNoProc), 3000},
+		"HiddenRead":         {from(grown, read, appendCached).on(oldUser), 3000},
+		"HiddenStat":         {from(cached, stat, touch, mapped, otherAppend).on(hidden), 3000},
+		"HiddenHolder":       {from(shortened, copyUp, mapped).on(hidden), 100},
 		"ClearingBehindRead": {from(shortened, readInside, seekEnd), 3000},
 	} {
 		t.Run(name, func(t *testing.T) { seeded(t, func(t *tries) { t.verify(c.scenario, c.runs) }) })
@@ -340,7 +343,7 @@ func TestKnownFaults(t *testing.T) {
 		// does not help: fuse_notify_store raises the size before it copies.
 		"PreemptedReader": {from(cached, read, appendDirect).on(oldHidden), zeros},
 		// A read and SEEK_END send the same GETATTR. One must wait for the inode's lock, and the other holds it. So do stat
-		// and the check of permissions in setxattr. Any cached handle can begin to append, by fcntl.
+		// and the check of permissions in setxattr. The wait has a limit, which a stalled writer outlasts.
 		"HiddenReadBesideAppend": {from(grown, read, appendCached).on(oldUser), wrongRecord},
 		"HiddenReadBesideHole":   {from(grown, read, pwrite, mapped).on(oldUser), wrongStore},
 		// Only the holder of the lock tells that a write has raised the size for good, and SEEK_END does not say that it is.

@@ -80,11 +80,27 @@ var unlockedCalls = append([]int64{
 	unix.SYS_TRUNCATE, unix.SYS_LINKAT, unix.SYS_INOTIFY_ADD_WATCH, unix.SYS_FANOTIFY_MARK,
 }, legacyCalls...)
 
-// HoldsNoFileLock says whether a thread that waits for a file's attributes does not hold the lock of that inode. It does
-// not see a copy-up by overlayfs, nor a kernel before 5.11 that clears suid or sgid.
-// For a read, it also holds for a thread that submits asynchronous I/O, or is one of io_uring's own.
-func HoldsNoFileLock(thread uint32, forRead bool) bool {
+// FileLock says whether a thread that waits for a file's attributes holds the lock of that inode.
+type FileLock uint8
+
+// The answers.
+const (
+	LockUnknown FileLock = iota // /proc does not show the thread's call
+	LockNotHeld
+	LockMayBeHeld // the call is not among those that never hold it
+)
+
+// FileLockOf looks the thread's call up. It does not see a copy-up by overlayfs, nor a kernel before 5.11 that clears
+// suid or sgid. For a read, a thread that submits asynchronous I/O holds no lock, and neither do io_uring's own.
+func FileLockOf(thread uint32, forRead bool) FileLock {
 	nr, _, ok := ParseCall(SyscallOf(thread))
-	return ok && slices.Contains(unlockedCalls, nr) || forRead &&
-		(ok && (nr == unix.SYS_IO_SUBMIT || nr == unix.SYS_IO_URING_ENTER) || bytes.HasPrefix(readOf(thread, "comm"), []byte("iou-")))
+	switch {
+	case ok && slices.Contains(unlockedCalls, nr),
+		forRead && ok && (nr == unix.SYS_IO_SUBMIT || nr == unix.SYS_IO_URING_ENTER),
+		forRead && bytes.HasPrefix(readOf(thread, "comm"), []byte("iou-")):
+		return LockNotHeld
+	case ok:
+		return LockMayBeHeld
+	}
+	return LockUnknown
 }
