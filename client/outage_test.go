@@ -124,6 +124,65 @@ func TestOldModeAfterAnOutage(t *testing.T) {
 	}
 }
 
+// An old write does not undo that of another mount which has put the mtime back. A read or a chmod costs it nothing.
+func TestOldWriteAfterAnOutage(t *testing.T) {
+	a, b, p := mountsForAnOutage(t)
+	const mtime = 1e18
+	backdate := func(c *Client, f *File) {
+		_, err := c.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMtime, Mtime: mtime})
+		noError(t, err, f.Sync(bg, false), c.async.drain(bg))
+	}
+	for _, name := range []string{"changed", "seen"} {
+		f := create(t, b, name)
+		write(t, f, []byte("old"), 0)
+		backdate(b, f)
+		noError(t, f.Close())
+	}
+	changed, seen := open(t, a, "changed"), open(t, a, "seen")
+	for _, f := range []*File{changed, seen} {
+		defer f.Close()
+		write(t, f, []byte("one"), 0)
+	}
+	p.part(true)
+	theirs, reader := open(t, b, "changed"), open(t, b, "seen")
+	defer theirs.Close()
+	defer reader.Close()
+	write(t, theirs, []byte("two"), 0)
+	backdate(b, theirs)
+	read(t, reader, 0, 10)
+	_, err := b.SetAttr(bg, reader.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: 0o600})
+	noError(t, err, b.async.drain(bg))
+	p.heal()
+
+	if lost, kept := changed.Sync(bg, false), seen.Sync(bg, false); lost == nil || kept != nil {
+		t.Errorf("the syncs give %v and %v", lost, kept)
+	}
+	for f, want := range map[*File]string{changed: "two", theirs: "two", seen: "one", reader: "one"} {
+		if got := read(t, f, 0, 10); string(got) != want {
+			t.Errorf("inode %d has %q, want %q", f.Ino(), got, want)
+		}
+	}
+}
+
+// The mount has queued "mv tmp x; mkdir tmp; mv tmp y". The first is refused, so the last must not move the old tmp.
+func TestOldRenamesAfterAnOutage(t *testing.T) {
+	a, b, p := mountsForAnOutage(t)
+	dir := mkdir(t, a, a.Root(), "dir")
+	old := mkdir(t, a, dir, "tmp")
+	noError(t, a.async.drain(bg))
+	p.part(true)
+	noError(t, a.Rename(bg, dir, "tmp", dir, "x", 0))
+	mkdir(t, a, dir, "tmp")
+	noError(t, a.Rename(bg, dir, "tmp", dir, "y", 0))
+	mkdir(t, b, dir, "x")
+	p.heal()
+
+	_ = a.async.drain(bg) // it may report the refusals
+	if tmp, err := b.Lookup(bg, dir, "tmp"); err != nil || tmp.Attr.Ino != old {
+		t.Errorf("tmp is inode %d, and was %d: %v", tmp.Attr.Ino, old, err)
+	}
+}
+
 // Mounts go on when their root comes back from the trash, though not with another directory of its name.
 func TestRootIsRestored(t *testing.T) {
 	cl := startCluster(t, 1, false)

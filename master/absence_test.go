@@ -168,7 +168,7 @@ func TestOvertakenJustAfterTheReturn(t *testing.T) {
 	}
 }
 
-// The mount has queued "mv conf conf.bak; mv new conf" and "mv a conf.bak; touch a; rm a".
+// The mount has queued "mv conf conf.bak; mv new conf", and "mv a conf.bak; touch a" before "rm a" or "mv a b".
 func TestOperationsBehindARefusedOne(t *testing.T) {
 	t.Parallel()
 	m := startMaster(t, patientConfig(t))
@@ -184,6 +184,7 @@ func TestOperationsBehindARefusedOne(t *testing.T) {
 		a.fails(&wire.Rename{Parent: root, Name: names[0], NewParent: root, NewName: names[1], Early: early}, status.Exists)
 	}
 	a.fails(&wire.Remove{Parent: root, Name: "a", Ino: 1000, Early: early}, status.Exists)
+	a.fails(&wire.Rename{Parent: root, Name: "a", NewParent: root, NewName: "b", Moved: 1000, Early: early}, status.Exists)
 }
 
 // After an expiry that a master of 0.6.0 has logged, the ctimes decide.

@@ -188,8 +188,9 @@ func (l *loop) acquired(q *request, m *wire.Acquire) {
 		}
 	}
 	reply.Unchanged = l.caps.Unchanged(q.s.id, &reply.Attr)
-	if overtaken := q.s.overtakenSince(l, state.AsyncOp{Seq: math.MaxUint64, Time: m.Set}); overtaken != nil {
-		reply.Overtaken = overtaken(m.Ino)
+	op := state.AsyncOp{Seq: math.MaxUint64, Time: m.Changed}
+	if overtaken := q.s.overtakenSince(l, op); overtaken != nil {
+		reply.Overtaken, reply.Written = overtaken(m.Ino), state.WrittenSince(l.st, q.s.id, op, m.Ino)
 	}
 	l.reply(q, reply)
 }

@@ -65,7 +65,7 @@ func asyncTargets(st *state.State, req wire.Message) (made int64, inos [2]inode.
 	case *wire.Rename:
 		moved, _ := st.Lookup(m.Parent, m.Name)
 		gone, _ := st.Lookup(m.NewParent, m.NewName)
-		return m.Time, [2]inode.Ino{moved, gone}, gone == 0 || gone == m.Ino
+		return m.Time, [2]inode.Ino{moved, gone}, (gone == 0 || gone == m.Ino) && (m.Moved == 0 || moved == 0 || moved == m.Moved)
 	case *wire.SetAttr:
 		made, inos[0] = m.Time, m.Ino
 	case *wire.SetXattr:

@@ -33,8 +33,9 @@ type AttrReply struct {
 	Opened bool
 	// Unchanged answers Acquire: no mount has changed the file since this one lost inode.SharedW. With Release5, too.
 	Unchanged bool
-	// Overtaken answers Acquire.Set: another mount has changed the inode while this one was cut off. With Release7.
-	Overtaken bool
+	// Overtaken answers Acquire.Changed: another mount has changed the inode while this one was cut off. Written: also its
+	// bytes. With Release7.
+	Overtaken, Written bool
 	AsOf
 }
 
@@ -50,6 +51,7 @@ func (m *AttrReply) Fields(c *codec.Codec) {
 	m.fields(c)
 	if has(c, Release7) {
 		c.Bool(&m.Overtaken)
+		c.Bool(&m.Written)
 	}
 }
 
@@ -206,8 +208,8 @@ type Acquire struct {
 	Attempt uint64
 	// IfFree asks for W on a file only if no other mount holds or awaits a capability on it. With the feature Release6.
 	IfFree bool
-	// Set is when the mount has set attributes that it could not commit before it lost W, or 0. With the feature Release7.
-	Set int64
+	// Changed is when the mount has last changed the file before it lost W, or 0. With the feature Release7.
+	Changed int64
 }
 
 func (*Acquire) Kind() Kind { return KindAcquire }
@@ -221,7 +223,7 @@ func (m *Acquire) Fields(c *codec.Codec) {
 		c.Bool(&m.IfFree)
 	}
 	if has(c, Release7) {
-		c.I64(&m.Set)
+		c.I64(&m.Changed)
 	}
 }
 

@@ -241,6 +241,8 @@ type Rename struct {
 	Open      bool
 	Early
 	By *Remover // nil: not known
+	// Moved is the inode that an async operation has shown under the new name, or 0. With the feature Release7.
+	Moved inode.Ino
 }
 
 func (*Rename) Kind() Kind { return KindRename }
@@ -256,6 +258,9 @@ func (m *Rename) Fields(c *codec.Codec) {
 	m.Early.fields(c)
 	if has(c, TrashV2) {
 		codec.Optional(c, &m.By)
+	}
+	if has(c, Release7) {
+		codec.Uint(c, &m.Moved)
 	}
 }
 

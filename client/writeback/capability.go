@@ -52,6 +52,10 @@ func (w *Chunk) leaveBehind() {
 // of the lock may have read the file without it.
 func (f *File) LostLock() { f.unlocked = f.stranded && !f.Secured() }
 
+// Overwritten notes, ahead of RegainedW, that another mount has written the file since W was lost. Size and mtime need
+// not show that.
+func (f *File) Overwritten() { f.overwritten = true }
+
 // Stranded says whether W was lost with unwritten data, which can only be written when it comes back.
 func (f *File) Stranded() bool { return f.stranded }
 
@@ -90,7 +94,7 @@ func (f *File) RegainedW(size uint64, mtime int64, there bool) (kept bool) {
 		f.knows(size, mtime)
 	}
 	switch {
-	case size != f.baseSize || mtime != f.baseTime:
+	case size != f.baseSize || mtime != f.baseTime || f.overwritten:
 		why = "it was changed by another mount while this one was cut off"
 	case f.unlocked:
 		why = "a lock on it was lost while this mount was cut off"
@@ -123,7 +127,7 @@ func (f *File) DeniedW(refusal error) {
 
 // unstrand has stranded data written, or gives it up if there is a reason.
 func (f *File) unstrand(why string) {
-	f.stranded, f.blind, f.unlocked = false, false, false
+	f.stranded, f.blind, f.unlocked, f.overwritten = false, false, false, false
 	f.say(Wake)
 	if why != "" {
 		f.forfeit(why)

@@ -219,6 +219,7 @@ func (f *File) Changed(now int64, grown bool) {
 		f.since = now
 	}
 	f.touches++
+	f.lastChange = now
 	f.news = max(f.news, times)
 	if grown {
 		f.news = size
@@ -268,8 +269,8 @@ func (f *File) TakeSets() (intents []int, times bool) {
 	return intents, f.news != none
 }
 
-// Since is no later than the first change that no Commit has told.
-func (f *File) Since() int64 { return f.since }
+// LastChange is the time of the last Changed.
+func (f *File) LastChange() int64 { return f.lastChange }
 
 // DropSets forgets the attributes that were set here, as a failure, and returns which they were. kill: the Commit still
 // clears suid, sgid and capabilities.

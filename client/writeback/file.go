@@ -86,28 +86,30 @@ type File struct {
 	hardening bool // the background makes it durable
 
 	// What the master does not know yet.
-	news     news
-	kill     bool   // suid, sgid and capabilities are to be cleared
-	sets     uint32 // wire.SetMode ...: attributes that were set here
-	intents  []int  // of sets, in the intent log
-	since    int64  // time of the first such change
-	baseSize uint64 // what the master knows
-	baseTime int64
-	exposed  bool   // bytes are durable and no longer kept here that the master takes for zeros
-	reach    uint64 // end of those that lie behind baseSize; 0: there are none
-	retained retained
-	resent   uint64 // the latest stamp of retained bytes that were sent again
-	holes    holes
-	closed   int64 // time of the last Close
+	news       news
+	kill       bool   // suid, sgid and capabilities are to be cleared
+	sets       uint32 // wire.SetMode ...: attributes that were set here
+	intents    []int  // of sets, in the intent log
+	since      int64  // time of the first such change
+	lastChange int64  // likewise of the last change
+	baseSize   uint64 // what the master knows
+	baseTime   int64
+	exposed    bool   // bytes are durable and no longer kept here that the master takes for zeros
+	reach      uint64 // end of those that lie behind baseSize; 0: there are none
+	retained   retained
+	resent     uint64 // the latest stamp of retained bytes that were sent again
+	holes      holes
+	closed     int64 // time of the last Close
 
-	stranded bool                 // W was lost with unwritten data
-	blind    bool                 // and what others have done since cannot be told
-	unlocked bool                 // and so was an advisory lock on the file
-	forgot   map[uint32]chunk.ID  // by index: the chunk whose use was forgotten under an open lease: see forgetUse
-	losses   int                  // how often W was lost
-	left     map[uint32]leftChunk // chunks of lost leases that hold the only bytes of what is not committed
-	found    []wire.Note          // under lost leases, or of a Commit: the master may have taken one of them for true
-	wish     wish
+	stranded    bool                 // W was lost with unwritten data
+	blind       bool                 // and what others have done since cannot be told
+	overwritten bool                 // and another mount has written the file since
+	unlocked    bool                 // and so was an advisory lock on the file
+	forgot      map[uint32]chunk.ID  // by index: the chunk whose use was forgotten under an open lease: see forgetUse
+	losses      int                  // how often W was lost
+	left        map[uint32]leftChunk // chunks of lost leases that hold the only bytes of what is not committed
+	found       []wire.Note          // under lost leases, or of a Commit: the master may have taken one of them for true
+	wish        wish
 
 	err  error // the last failure of a write
 	errs uint64

@@ -32,7 +32,7 @@ func (f *File) Supersede(local, master *inode.Attr) bool {
 	}
 	written := master.Mtime > local.Mtime && master.Mtime != f.baseTime
 	backdated := master.Mtime < f.baseTime && master.Ctime >= local.Ctime && master.Size >= local.Size
-	if !written && !backdated || slices.ContainsFunc(f.found, f.explains(master.Size, master.Mtime)) {
+	if !written && !backdated && !f.overwritten || slices.ContainsFunc(f.found, f.explains(master.Size, master.Mtime)) {
 		return false
 	}
 	f.withdraw(master)

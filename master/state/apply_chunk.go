@@ -62,8 +62,7 @@ func (o *Lease) apply(s *State, e *Entry, r *Result) {
 	}
 	r.Ino = o.Ino
 	SnapsOf(s).save(slot)
-	s.altered(slot)
-	s.mounts.outages.noteChange(slot) // the writer may die before its Commit
+	s.altered(slot) // the writer may die before its Commit
 	r.Chunks = make([]ChunkSlot, 0, o.Count)
 	old := s.weigh(slot)
 	for i := o.First; i-o.First < o.Count; i++ {

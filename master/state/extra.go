@@ -62,6 +62,7 @@ func (s *State) setExtra(slot uint32, e inode.Extra) bool {
 // altered notes that bytes or names change: they are not those that a snapshot has made, or that were archived.
 func (s *State) altered(slot uint32) {
 	ClassesOf(s).written(slot)
+	s.mounts.outages.note(inodeChange{slot: slot, written: true})
 	if e := s.extra(slot); e&inode.Snapshot != 0 {
 		s.setExtra(slot, e&^inode.Snapshot)
 	}

@@ -16,11 +16,16 @@ import (
 // of an inode stores that clock in the high bits of the inode's Attr.Gen. This is its version, which it shares with
 // other inodes (traits.go). A version from the expiry on means a later change. The mount's own changes get values of
 // the clock that no other change gets, so they count for other sessions and not for this one.
+//
+// The bit below the version says that the file's bytes have changed since the latest expiry, and not only its attributes.
 
 // OpSessionOutage is the code of SessionOutage.
 const OpSessionOutage OpCode = 420
 
 const sectionOutages = tableMounts + "outages"
+
+// maxVersion leaves room for that bit.
+const maxVersion = genHigh >> 1
 
 // Past these bounds some operations are refused although nobody has overtaken them.
 const (
@@ -69,8 +74,19 @@ func (o *SessionOutage) apply(s *State, e *Entry, r *Result) {
 // outages has the latest expiries of each session.
 type outages struct {
 	clock   outageClock
-	list    []outage // by session, and then by time
-	changed []uint32 // the slots of the inodes that the current entry has changed
+	list    []outage      // by session, and then by time
+	changed []inodeChange // by the current entry
+}
+
+// inodeChange is the slot of an inode, and whether its bytes have changed.
+type inodeChange struct {
+	slot    uint32
+	written bool
+}
+
+// version splits the high bits of Attr.Gen.
+func (t *traits) version() (version uint32, written bool) {
+	return uint32(t.genAbove() >> 1), t.genAbove()&1 != 0
 }
 
 // outageClock is the logical clock.
@@ -121,7 +137,7 @@ func (t *outages) drop(session uint64) {
 
 // begin adds an outage. A clock that has run out leaves the session without any.
 func (t *outages) begin(session uint64, now int64) {
-	if t.clock.now >= genHigh {
+	if t.clock.now >= maxVersion {
 		t.drop(session)
 		return
 	}
@@ -150,7 +166,7 @@ func (t *outages) next(session uint64, version uint32) uint32 {
 		}
 		o := &own[i]
 		if o.own[0] < t.clock.expiry { // a session that has expired since would overlook that version
-			if o.own[maxOwnVersions-1] != 0 || t.clock.now+2 > genHigh {
+			if o.own[maxOwnVersions-1] != 0 || t.clock.now+2 > maxVersion {
 				continue
 			}
 			copy(o.own[1:], o.own[:])
@@ -162,24 +178,30 @@ func (t *outages) next(session uint64, version uint32) uint32 {
 }
 
 // noteChange makes an inode get a new version at the end of the entry.
-func (t *outages) noteChange(slot uint32) {
+func (t *outages) noteChange(slot uint32) { t.note(inodeChange{slot: slot}) }
+
+func (t *outages) note(c inodeChange) {
 	if len(t.list) > 0 {
-		t.changed = append(t.changed, slot)
+		t.changed = append(t.changed, c)
 	}
 }
 
 // raiseVersions ends an entry of a session, or of the master.
 func (s *State) raiseVersions(session uint64) {
 	t := &s.mounts.outages
-	for _, slot := range t.changed {
-		n := s.inodes.at(slot)
+	for _, c := range t.changed {
+		n := s.inodes.at(c.slot)
 		if n.mode == 0 {
 			continue // the entry has freed it
 		}
 		shared := *s.traitsOf(n)
-		was := uint32(shared.genAbove())
-		shared.high += max(was, t.next(session, was)) - was
-		s.setTraits(slot, shared)
+		was, written := shared.version()
+		gen := t.next(session, was) << 1
+		if c.written && session != 0 && n.kind() == inode.File || written && was >= t.clock.expiry {
+			gen |= 1
+		}
+		shared.high = shared.high&^genHigh | max(gen, shared.high&genHigh)
+		s.setTraits(c.slot, shared)
 	}
 	t.changed = t.changed[:0]
 }
@@ -197,6 +219,20 @@ func OvertakenSince(s *State, session uint64, op AsyncOp) func(inode.Ino) bool {
 	}
 	return func(ino inode.Ino) bool {
 		slot := s.slotOf(ino)
-		return slot != 0 && overtaken(own[:i+1], uint32(s.traitsOf(s.inodes.at(slot)).genAbove()))
+		if slot == 0 {
+			return false
+		}
+		version, _ := s.traitsOf(s.inodes.at(slot)).version()
+		return overtaken(own[:i+1], version)
 	}
+}
+
+// WrittenSince reports whether such a change was one of a file's bytes. It misses one after which some session has
+// expired, if an attribute of the file was changed after that.
+func WrittenSince(s *State, session uint64, op AsyncOp, ino inode.Ino) bool {
+	if overtaken := OvertakenSince(s, session, op); overtaken == nil || !overtaken(ino) {
+		return false
+	}
+	_, written := s.traitsOf(s.inodes.at(s.slotOf(ino))).version()
+	return written
 }

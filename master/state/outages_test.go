@@ -65,6 +65,7 @@ type history struct {
 type happening struct {
 	session uint64
 	ino     inode.Ino
+	writes  bool
 }
 
 const historySessions = 3
@@ -85,7 +86,7 @@ func (h *history) step() {
 		must(h.t, h.s, 0, expiry(session, false, AsyncOp{Seq: uint64(len(h.events)), Time: 1}))
 	case k < 2:
 		must(h.t, h.s, 0, expiry(session, true, AsyncOp{}))
-		h.events, h.expired = append(h.events, happening{session, 0}), h.expired+1
+		h.events, h.expired = append(h.events, happening{session: session}), h.expired+1
 	case k == 2:
 		_, h.s = sections(h.t, h.s)
 	case k == 3: // a read
@@ -93,10 +94,11 @@ func (h *history) step() {
 	default:
 		changes := []Op{
 			&SetAttr{Ino: ino, Valid: inode.SetMode, Time: 1}, &SetXattr{Ino: ino, Name: "user.a"},
-			&Commit{Files: []CommitFile{{Ino: ino, Mtime: h.s.Time() + 1}}},
+			&Commit{Files: []CommitFile{{Ino: ino, Mtime: h.s.Time() + 1}}}, &SetAttr{Ino: ino, Valid: inode.SetSize},
 		}
-		must(h.t, h.s, session, changes[h.rng.IntN(len(changes))])
-		h.events = append(h.events, happening{session, ino})
+		k := h.rng.IntN(len(changes))
+		must(h.t, h.s, session, changes[k])
+		h.events = append(h.events, happening{session, ino, k == len(changes)-1})
 	}
 }
 
@@ -112,7 +114,20 @@ func (h *history) compare() {
 			if got := overtaken(ino); got != want && (want || h.expired <= min(maxOutages, maxOwnVersions)) {
 				h.t.Fatalf("seed %d: inode %d is overtaken since event %d: %t, in %v", h.seed, ino, at, got, h.events)
 			}
+			h.compareWrites(at, ino)
 		}
+	}
+}
+
+// compareWrites checks that no write is made up, and that only a further expiry hides one.
+func (h *history) compareWrites(at int, ino inode.Ino) {
+	session, since := h.events[at].session, h.events[at+1:]
+	some := slices.ContainsFunc(since, func(c happening) bool { return c.ino == ino && c.writes })
+	theirs := slices.ContainsFunc(since, func(c happening) bool { return c.ino == ino && c.writes && c.session != session })
+	last := !slices.ContainsFunc(since, func(c happening) bool { return c.ino == 0 })
+	got := WrittenSince(h.s, session, AsyncOp{Seq: uint64(at + 1), Time: math.MaxInt64}, ino)
+	if got && !some && h.expired <= min(maxOutages, maxOwnVersions) || !got && theirs && last {
+		h.t.Fatalf("seed %d: inode %d is written since event %d: %t, in %v", h.seed, ino, at, got, h.events)
 	}
 }
 
@@ -120,12 +135,12 @@ func (h *history) compare() {
 func TestOutageClockRunsOut(t *testing.T) {
 	s := New(0)
 	id := must(t, s, 0, &SessionOpen{}).Session
-	s.mounts.outages.clock.now = genHigh - 1
+	s.mounts.outages.clock.now = maxVersion - 1
 	for _, want := range []bool{true, false} {
 		must(t, s, 0, expiry(id, true, AsyncOp{}))
 		must(t, s, 0, expiry(id, false, AsyncOp{}))
 		must(t, s, id, &SetAttr{Ino: inode.Root, Valid: inode.SetMode})
-		if a, _ := s.Attr(inode.Root); HasOutages(s, id) != want || a.Gen>>32 != genHigh || a.Extra != 0 {
+		if a, _ := s.Attr(inode.Root); HasOutages(s, id) != want || a.Gen>>33 != maxVersion || a.Extra != 0 {
 			t.Errorf("outages: %t, with %+v", !want, a)
 		}
 	}

@@ -19,9 +19,8 @@ func (f *Inode) regain() {
 	var num uint64
 	losses := 0
 	req := &wire.Acquire{Ino: f.ino, Rights: inode.W, Attempt: f.owner.Attempt(true)}
-	if sets, _ := d.Local(); sets != 0 {
-		req.Set = f.m.Host.Wall() - (f.m.Host.Now() - d.Since())
-	}
+	req.Changed = f.m.Host.Wall() - (f.m.Host.Now() - d.LastChange())
+	sets, _ := d.Local()
 	err := f.call(life, req, &reply, func(k Call, err error) {
 		if err != nil {
 			return
@@ -53,7 +52,7 @@ func (f *Inode) regain() {
 	case *f.known && reply.Attr.Gen < f.attr.Gen, d.Setting(): // the answer to another change has come since, or is due
 		f.awaitRetry(life, answers, retryMost)
 	case f.regained(&reply, there):
-		if reply.Overtaken {
+		if reply.Overtaken && sets != 0 {
 			f.dropSets(&reply.Attr)
 		}
 		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
@@ -100,6 +99,8 @@ func (f *Inode) regained(reply *wire.AttrReply, there bool) bool {
 	shared := reply.Unchanged && f.share != nil && !f.share.undelivered
 	if shared {
 		f.data.Base(a.Size, a.Mtime)
+	} else if reply.Written {
+		f.data.Overwritten()
 	}
 	kept := !f.data.Supersede(f.attr, a) && f.data.RegainedW(a.Size, a.Mtime, there)
 	if kept && shared { // a backup may have read the file with the mtime of a later write

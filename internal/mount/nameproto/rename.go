@@ -170,7 +170,7 @@ func (r *renaming) show() bool {
 		return false
 	}
 	defer to.leaveW()
-	req.Time = r.m.Host.Wall()
+	req.Time, req.Moved = r.m.Host.Wall(), n.Ino()
 	n.owner.Pin() // the answer may come at once, and takes the other pins
 	defer n.owner.Unpin()
 	entries := 1

@@ -36,13 +36,17 @@ var sessionMutations = []aimed{
 	{mutation{"overtaken-hidden", "a mount's own change of a file hides another mount's", outages,
 		"if overtaken(own[:i+1], version) {", "if false {"}, named("./master/state", "TestOvertakenModel")},
 	{mutation{"overtaken-outage-before", "an old removal deletes what was written in the outage before the last", outages,
-		"overtaken(own[:i+1], uint32(", "overtaken(own, uint32("}, named("./master", "TestOvertakenInTwoOutages")},
+		"return overtaken(own[:i+1], version)", "return overtaken(own, version)"}, named("./master", "TestOvertakenInTwoOutages")},
 	{mutation{"overtaken-not-applied", "an old chmod undoes one that is on its way to the changelog", "master/overtaken.go",
 		"if l.conflicts.LoggedByOthers(ino, c.s.id) {", "if false {"}, named("./master", "TestOvertakenAtTheSameMoment")},
 	{mutation{"overtaken-after-refusal", "an old rename replaces the file that a refused one was to move away", "master/overtaken.go",
 		"if !meant || ", "if !meant && false || "}, named("./master", "TestOperationsBehindARefusedOne")},
 	{mutation{"overtaken-commit", "an old chmod that waits for a Commit undoes another mount's", "internal/mount/fileproto/regain.go",
-		"if reply.Overtaken {", "if false {"}, named("./client", "TestOldModeAfterAnOutage")},
+		"if reply.Overtaken && ", "if false && "}, named("./client", "TestOldModeAfterAnOutage")},
+	{mutation{"overtaken-write", "an old write undoes another mount's that has kept the mtime", "internal/mount/fileproto/regain.go",
+		"} else if reply.Written {", "} else if false {"}, named("./client", "TestOldWriteAfterAnOutage")},
+	{mutation{"overtaken-wrong-source", "an old rename moves the file that a refused one was to move away", "internal/mount/nameproto/rename.go",
+		"r.m.Host.Wall(), n.Ino()", "r.m.Host.Wall(), 0"}, named("./client", "TestOldRenamesAfterAnOutage")},
 }
 
 const outages = "master/state/outages.go"
