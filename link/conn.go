@@ -50,7 +50,6 @@ type Conn struct {
 	timer     *time.Timer
 	seenRead  uint64 // by tick: reader.progress at the last tick
 	silent    time.Duration
-	seenSent  uint64
 	seenWrite uint64
 	stalled   time.Duration
 }
@@ -280,7 +279,7 @@ func (c *Conn) tick() {
 		c.abandon(status.Errorf(status.Timeout, "%s has said nothing for %v", c.addr, c.cfg.IdleTimeout))
 		return
 	}
-	sent, writing, progress := c.out.state()
+	writing, progress := c.out.state()
 	if writing && progress == c.seenWrite {
 		if c.stalled += beat; c.stalled >= stallFactor*c.cfg.IdleTimeout {
 			c.met.dead.Inc()
@@ -290,11 +289,9 @@ func (c *Conn) tick() {
 	} else {
 		c.seenWrite, c.stalled = progress, 0
 	}
-	if sent == c.seenSent && !writing {
+	if !writing { // also after other frames: they may be a whole beat old, and the peer may wait for only two
 		c.send(frame{head: encode(c.features, wire.Header{Flags: wire.FlagNotice, Kind: wire.KindEmpty}, nil, 0)})
-		sent++
 	}
-	c.seenSent = sent
 	select {
 	case <-c.done:
 	default:

@@ -180,6 +180,28 @@ func TestIdleLives(t *testing.T) {
 	}
 }
 
+// TestBeatsBesideCalls: an answer just after a beat does not take the place of the next one. A mount gives a chunkserver
+// up after two of its beats.
+func TestBeatsBesideCalls(t *testing.T) {
+	cfg := serverConfig()
+	cfg.IdleTimeout = time.Hour
+	served := make(chan *Conn, 1)
+	s := listenWith(t, cfg, HandlerFunc(func(c *Conn, r *Request) { echo(c, r); served <- c }))
+	cfg = clientConfig()
+	cfg.IdleTimeout, cfg.Metrics = time.Hour, metrics.NewSet()
+	c := dialWith(t, s.Addr().String(), cfg, nil)
+	if err := c.Call(bg, &wire.Ping{}, nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	server, before := <-served, c.met.framesIn.Get()
+	eventually(t, "a beat comes though each second has answers", func() bool {
+		if before++; c.Call(bg, &wire.Ping{}, nil, nil) != nil || <-served != server {
+			t.Fatal(c.Err())
+		}
+		return c.met.framesIn.Get() > before
+	})
+}
+
 // TestSendBackPressure: calls with data wait when the peer does not read.
 func TestSendBackPressure(t *testing.T) {
 	gate := make(chan struct{})

@@ -15,8 +15,8 @@
 // A handler that forwards data to another connection from the read goroutine
 // must see to it that such waits form no circle.
 //
-// Life. Each side sends a frame at least every keepAlive interval (a notice of
-// kind Empty when it has nothing to say) and closes a connection on which
+// Life. Each side sends a notice of kind Empty at every beat, unless it is
+// writing just then, and closes a connection on which
 // nothing arrived for Config.IdleTimeout. When a connection dies, every call
 // that has no reply yet ends with an error, after the last callback for a frame.
 //

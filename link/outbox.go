@@ -48,7 +48,6 @@ type outbox struct {
 	calls    int    // bytes of call data queued or in the batch
 	replies  int    // bytes of replies queued or in the batch
 	waiting  int    // bytes of all frames queued or in the batch
-	sent     uint64 // frames queued since the start
 	progress uint64 // batches written
 	handed   bool   // the write goroutine may write
 
@@ -87,10 +86,10 @@ func (o *outbox) drain() []frame {
 	return rest
 }
 
-func (o *outbox) state() (sent uint64, writing bool, progress uint64) {
+func (o *outbox) state() (writing bool, progress uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.sent, o.writing, o.progress
+	return o.writing, o.progress
 }
 
 // Backlog is how many bytes wait to be written: for those who send notices,
@@ -302,7 +301,6 @@ func (o *outbox) put(f frame) bool {
 		o.queue, o.head = o.queue[:n], 0
 	}
 	o.queue = append(o.queue, f)
-	o.sent++
 	o.waiting += f.size()
 	if f.reply {
 		o.replies += f.size()
