@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -33,14 +32,6 @@ func TestMain(m *testing.M) {
 	servers.RunRole()
 	patientDials = !latency.Enforced()
 	os.Exit(tmpfs.Run(m))
-}
-
-func testLog(who string) *slog.Logger {
-	level := slog.LevelError + 4
-	if os.Getenv(servers.LogVariable) != "" {
-		level = slog.LevelDebug
-	}
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})).With("who", who)
 }
 
 // cluster is the servers of the rig, with clients that tests can look into.
@@ -122,7 +113,7 @@ func (c *cluster) allRegistered(probe *Client) bool {
 func (c *cluster) connect(change func(*Config)) *Client {
 	c.t.Helper()
 	cfg := Config{
-		Masters: []string{c.ClientAddr}, Key: testKey, Host: "test", Log: testLog("client"), Metrics: metrics.NewSet(), Intents: filepath.Join(c.t.TempDir(), "intents"),
+		Masters: []string{c.ClientAddr}, Key: testKey, Host: "test", Log: c.Log("client"), Metrics: metrics.NewSet(), Intents: filepath.Join(c.t.TempDir(), "intents"),
 		Machine: Machine{Cores: 64}, // several connections to each chunkserver
 	}
 	if change != nil {

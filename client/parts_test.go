@@ -52,8 +52,9 @@ func hasRepeated(t *testing.T, c *Client, name string, p []byte, times int) {
 }
 
 // TestStreamIsCodedByTheMount: a whole chunk and a shorter one cost their size and its parity, and leave no overlay.
+// It runs alone: the goroutines of other tests could make a chunkserver look slow, and the stream would become copies.
 func TestStreamIsCodedByTheMount(t *testing.T) {
-	cl := startCluster(t, 3, false)
+	cl := newCluster(t, 3, false)
 	c := cl.connect(func(cfg *Config) { cfg.MaxDirty, cfg.WriteBuffer = 1e12, 256<<20 })
 	codeAll(t, c, "ec(2,1)")
 	f, p := create(t, c, "x"), pattern(1000_000, 1)

@@ -142,13 +142,16 @@ func (c *Cluster) Key() []byte { return []byte(Key) }
 // Dir is the directory with the daemons' state and logs.
 func (c *Cluster) Dir() string { return c.dir }
 
+// Log is for a part of the test's own process. It is shown with those of the daemons.
+func (c *Cluster) Log(who string) *slog.Logger { return c.log.With("who", who) }
+
 // startLocal starts a daemon in the test's process. It retries while the port or lock is in use: a child that another
 // test is just starting may have inherited it from the daemon's previous run.
 func startLocal[D *master.Master | *chunkd.Server](c *Cluster, name string, start func(*slog.Logger) (D, error)) (d D) {
 	c.t.Helper()
 	var err error
 	Eventually(c.t, name+" starts", func() bool {
-		d, err = start(c.log.With("who", name))
+		d, err = start(c.Log(name))
 		return err == nil || !strings.Contains(err.Error(), "in use")
 	})
 	c.must(err)
