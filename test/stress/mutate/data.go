@@ -31,7 +31,7 @@ var dataMutations = []aimed{
 	{mutation{"data-late-trim", "a trim that is sent again cuts what was written since", "client/writeback/recovery.go",
 		"slices.Insert(w.sent, 0, w.trim(now))", "append(w.sent, w.trim(now))"}, slices.Concat(lives, data)},
 	{mutation{"data-regained-blindly", "a mount that lost W writes over what others have written since", "client/writeback/capability.go",
-		"case size != f.baseSize || mtime != f.baseTime:", "case false:"}, data},
+		"case size != f.baseSize || mtime != f.baseTime || f.overwritten:", "case false:"}, data},
 	{mutation{"data-readers-not-asked", "a writer gets W while others read from what they know", "master/change.go",
 		"sessionID(c.s), ino, inode.R|inode.W)", "sessionID(c.s), ino, inode.W)"}, data},
 	{mutation{"data-lease-without-w", "a lease stays whose mount has lost W while it was logged", "master/internal/grants/grants.go",

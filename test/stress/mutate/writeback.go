@@ -38,7 +38,7 @@ var writebackMutations = []aimed{
 	{mutation{"wb-sync-without-size", "a sync does not wait until the master has the size", "client/writeback/sync.go",
 		"case f.news == size || f.kill || f.untold():", "case f.kill:"}, lives},
 	{mutation{"wb-stale-writer", "what was stranded is written over what another mount has changed", "client/writeback/capability.go",
-		"case size != f.baseSize || mtime != f.baseTime:", "case false:"}, lives},
+		"case size != f.baseSize || mtime != f.baseTime || f.overwritten:", "case false:"}, lives},
 	{mutation{"wb-restart-under-chain", "a restart is not noticed while a write is on its way down a chain", "client/writeback/send.go",
 		"e.state == inFlight && (e.Chained || ", "e.state == inFlight && (!e.Chained && "}, lives},
 	{mutation{"wb-learn-stranded", "what another mount has made of size and time counts as known before", "client/writeback/commit.go",
