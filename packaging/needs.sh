@@ -1,6 +1,7 @@
 #!/bin/bash
 # Installs the Debian packages with these programs, or with all that the tests use, as far as they
-# are missing. Names them when it may not install. usage: needs.sh [PROGRAM...]
+# are missing, without starting or enabling their services. Names them when it may not install.
+# usage: needs.sh [PROGRAM...]
 set -euo pipefail
 declare -A of=( [fusermount3]=fuse3 [fio]=fio [sqlite3]=sqlite3 [setfacl]=acl [getfattr]=attr [rsync]=rsync
   [ip]=iproute2 [git]=git [chromium]=chromium [dbench]=dbench [nft]=nftables [prometheus]=prometheus [time]=time
@@ -11,7 +12,9 @@ missing=()
 # Only benchmarks and longer targets ask for these.
 of+=([mkfs.xfs]=xfsprogs [mfsmaster]=moosefs-master [mfschunkserver]=moosefs-chunkserver [mfsmount]=moosefs-client [mfscli]=moosefs-cli
   [/usr/bin/python3]=python3 [/usr/bin/aws]=awscli [rclone]=rclone [restic]=restic [smbclient]=smbclient
-  [smbd]="samba samba-vfs-modules" [mmdebstrap]=mmdebstrap)
+  [smbd]="samba samba-vfs-modules" [mmdebstrap]=mmdebstrap [redis-server]=redis-server
+  [ceph-mon]=ceph-mon [ceph-mgr]=ceph-mgr [ceph-mds]=ceph-mds [ceph-osd]=ceph-osd [ceph-fuse]=ceph-fuse
+  [glusterd]=glusterfs-server [glusterfs]=glusterfs-client)
 for tool; do
   type -P "$tool" >/dev/null || missing+=(${of[$tool]})
 done
@@ -22,4 +25,14 @@ if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
 fi
 echo "installing ${missing[*]}"
 apt-get update -qq
-DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+# The packages' scripts find these helpers before Debian's. They record each new service as disabled, so that an upgrade
+# does not start it either. /tmp may forbid programs.
+helpers=$(mktemp -d /var/lib/varve-needs-XXXXXX)
+trap 'rm -r "$helpers"' EXIT
+helper() { printf '#!/bin/bash\n%s\n' "$2" | install /dev/stdin "$helpers/$1"; }
+helper invoke-rc.d :
+helper deb-systemd-invoke :
+helper deb-systemd-helper 'exec /usr/bin/deb-systemd-helper "${@/#enable/update-state}"'
+helper update-rc.d 'exec /usr/sbin/update-rc.d "${@/%defaults/defaults-disabled}"'
+DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+  -o DPkg::Path="$helpers:/usr/sbin:/usr/bin:/sbin:/bin" "${missing[@]}" >/dev/null
