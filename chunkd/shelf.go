@@ -43,12 +43,7 @@ type lookup struct {
 	// which arrives changes nothing until its duplicates are removed (duplicates.go).
 	disks    []*disk
 	departed []departure
-
-	// hints spare asking each disk for a chunk that is in use: its number, shifted by hintBits, and the index of its disk.
-	hints [1 << 12]atomic.Uint64
 }
-
-const hintBits = 8
 
 func newShelf() *shelf {
 	s := new(shelf)
@@ -145,23 +140,11 @@ func (s *shelf) find(id chunk.ID) (*disk, segment.Info, error) {
 // search is find, but it misses a copy that moves meanwhile to a disk at which it has looked already.
 func (s *shelf) search(id chunk.ID) (*disk, segment.Info, error) {
 	opening := s.awaited.Load() > 0 // before the disks are looked at: the last one may arrive meanwhile
-	l := s.lookup.Load()
-	hint := &l.hints[uint64(id)%uint64(len(l.hints))]
-	if h := hint.Load(); h>>hintBits == uint64(id) && h != 0 {
-		if d := l.disks[h%(1<<hintBits)]; d.ok() {
-			if info, ok := d.store.Stat(id); ok {
-				return d, info, nil
-			}
-		}
-	}
-	for i, d := range l.disks {
+	for _, d := range s.lookup.Load().disks {
 		if !d.ok() {
 			continue
 		}
 		if info, ok := d.store.Stat(id); ok {
-			if i > 0 && i < 1<<hintBits && uint64(id)>>(64-hintBits) == 0 {
-				hint.Store(uint64(id)<<hintBits | uint64(i))
-			}
 			return d, info, nil
 		}
 	}

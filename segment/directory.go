@@ -48,6 +48,7 @@ func (r *record) cached() bool { return r.flags&recUncached == 0 }
 type directory struct {
 	pages   []*[directoryPage]record
 	buckets []uint32
+	filter  filter
 	used    bitset // numbers of the records
 	last    uint32 // the highest number so far
 	free    uint32 // a number to be given again, which leads to the others by next; 0: none
@@ -60,16 +61,34 @@ func (d *directory) len() int { return d.used.len }
 // at returns the record with a number.
 func (d *directory) at(n uint32) *record { return &d.pages[n/directoryPage][n%directoryPage] }
 
-// bucket returns the start of the chain that a chunk belongs to. There must be one.
-func (d *directory) bucket(id chunk.ID) *uint32 {
+func hashOf(id chunk.ID) uint64 {
 	hi, lo := bits.Mul64(uint64(id), 0x9e3779b97f4a7c15)
 	hi, lo = bits.Mul64(hi^lo, 0xd6e8feb86659fd93)
-	mask := uint64(1)<<bits.Len(uint(len(d.buckets))) - 1
-	i := (hi ^ lo) & mask
-	if i >= uint64(len(d.buckets)) {
+	return hi ^ lo
+}
+
+// bucketOf returns the one of so many buckets that a hash belongs to.
+func bucketOf(hash uint64, buckets int) uint32 {
+	mask := uint64(1)<<bits.Len(uint(buckets)) - 1
+	i := hash & mask
+	if i >= uint64(buckets) {
 		i &= mask >> 1
 	}
-	return &d.buckets[i]
+	return uint32(i)
+}
+
+// index returns the bucket that a chunk belongs to. There must be one.
+func (d *directory) index(id chunk.ID) uint32 { return bucketOf(hashOf(id), len(d.buckets)) }
+
+// bucket returns the start of its chain.
+func (d *directory) bucket(id chunk.ID) *uint32 { return &d.buckets[d.index(id)] }
+
+// chainBits returns the filter's word for a bucket.
+func (d *directory) chainBits(bucket uint32) (bits uint32) {
+	for n := d.buckets[bucket]; n != 0; n = d.at(n).next {
+		bits |= bitsOf(hashOf(d.at(n).id))
+	}
+	return bits
 }
 
 // number returns that of a chunk's record, 0 if there is none.
@@ -100,6 +119,7 @@ func (d *directory) add(id chunk.ID) uint32 {
 	}
 	*d.at(n) = record{id: id, attest: noSegment, state: noSegment}
 	d.link(n)
+	d.filter.word(d.index(id)).Or(bitsOf(hashOf(id)))
 	d.used.add(n)
 	return n
 }
@@ -112,17 +132,17 @@ func (d *directory) link(n uint32) {
 
 // split adds a bucket, which takes its records from one of the others.
 func (d *directory) split() {
-	fresh := uint(len(d.buckets))
-	if d.buckets = append(d.buckets, 0); fresh == 0 {
-		return
-	}
-	old := &d.buckets[fresh&^(1<<(bits.Len(fresh)-1))]
-	n := *old
-	for *old = 0; n != 0; {
+	fresh := uint32(len(d.buckets))
+	d.buckets = append(d.buckets, 0)
+	old := fresh &^ (1 << bits.Len32(fresh) >> 1)
+	n := d.buckets[old]
+	for d.buckets[old] = 0; n != 0; {
 		next := d.at(n).next
 		d.link(n)
 		n = next
 	}
+	d.filter.grow(d.chainBits(fresh))
+	d.filter.word(old).Store(d.chainBits(old))
 }
 
 // remove drops the record with a number.
@@ -133,6 +153,7 @@ func (d *directory) remove(n uint32) {
 		to = &d.at(*to).next
 	}
 	*to = r.next
+	d.filter.word(d.index(r.id)).Store(d.chainBits(d.index(r.id)))
 	r.next, d.free = d.free, n
 	d.used.remove(n)
 }

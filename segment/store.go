@@ -641,6 +641,9 @@ func (s *Store) payload() int64 {
 
 // Stat tells what is known of a chunk, and whether there is one.
 func (s *Store) Stat(id chunk.ID) (Info, bool) {
+	if s.index.dir.filter.lacks(hashOf(id)) {
+		return Info{}, false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.index.find(id)
