@@ -13,7 +13,7 @@ import (
 const (
 	sendLimit   = 16 << 20  // bytes of call data that may wait before a call blocks
 	replyLimit  = 64 << 20  // bytes of replies that may wait before reading stops
-	directLimit = 64 << 10  // larger frames are left to the write goroutine
+	directLimit = 64 << 10  // larger frames are left to the write goroutine, unless they are plain data
 	queueLimit  = 256 << 10 // bytes of small frames that wait for Flush at most
 	batchFrames = 256       // frames of one writev
 	batchBytes  = 4 << 20   // bytes after which a writev takes no further frame

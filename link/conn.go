@@ -64,7 +64,8 @@ func newConn(nc net.Conn, rd *reader, cfg *Config, met *counters, h Handler) *Co
 	}
 	if sc, ok := nc.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
-			c.raw, rd.src = raw, newSocketReader(raw)
+			c.raw, rd.socket = raw, newSocketReader(raw)
+			rd.src = rd.socket
 		}
 	}
 	c.calls.pending = make(map[uint64]*call)
@@ -270,6 +271,7 @@ func (c *Conn) tick() {
 		return
 	}
 	c.tellKeys()
+	c.rd.socket.nudge()
 	beat := c.cfg.beat()
 	p := c.rd.progress.Load()
 	if p != c.seenRead || !c.rd.waiting.Load() {

@@ -5,8 +5,8 @@
 // end may call the other: calls are pipelined, replies come in any order and
 // are matched by id. A connection owns one read goroutine, which runs the
 // Handler and the callbacks of Start in the order of the frames, and one write
-// goroutine, which flushes whatever has gathered with one writev. A small frame
-// on an idle connection is written by the caller itself without blocking.
+// goroutine, which flushes whatever has gathered with one writev. On an idle
+// connection the caller writes a frame itself, as far as the socket takes it.
 //
 // Back-pressure. A call with data blocks while sendLimit bytes of call data
 // wait on its connection; calls and notices without data never block, nor do

@@ -229,7 +229,7 @@ func (o *outbox) left() (more bool) {
 	return more
 }
 
-// send queues a frame and, when nobody writes and it is small, writes it here
+// send queues a frame and, when nobody writes, writes it here
 // as far as the socket takes it without waiting. It never blocks.
 func (c *Conn) send(f frame) {
 	o := &c.out
@@ -244,7 +244,7 @@ func (c *Conn) send(f frame) {
 	case c.manual:
 		o.mu.Unlock()
 		c.writeOut()
-	case c.raw == nil || f.lazy || f.size() > directLimit:
+	case c.raw == nil || f.lazy || len(f.head) > directLimit || o.tls != nil && f.size() > directLimit:
 		o.handOver()
 		o.mu.Unlock()
 	default:

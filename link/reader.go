@@ -20,6 +20,7 @@ const (
 // progress and waiting are read by the connection's timer.
 type reader struct {
 	src      io.Reader
+	socket   *socketReader // src, or nil
 	buf      []byte
 	r, w     int
 	maxBody  uint32
@@ -33,7 +34,11 @@ func newReader(src io.Reader) *reader {
 	return &reader{src: src, buf: make([]byte, readBuffer), maxBody: wire.MaxBody}
 }
 
-func (d *reader) read(p []byte) (int, error) {
+// read waits for some bytes. whole: enough to fill p are on their way.
+func (d *reader) read(p []byte, whole bool) (int, error) {
+	if d.socket != nil {
+		d.socket.whole = whole
+	}
 	d.waiting.Store(true)
 	n, err := d.src.Read(p)
 	d.waiting.Store(false)
@@ -52,7 +57,7 @@ func (d *reader) read(p []byte) (int, error) {
 func (d *reader) peek(n int) ([]byte, error) {
 	for d.w-d.r < n {
 		room := d.room(n)
-		m, err := d.read(room)
+		m, err := d.read(room, false)
 		d.behind = m == len(room) && !d.bulk
 		if err != nil {
 			if err == io.EOF && d.w > d.r {
@@ -93,7 +98,7 @@ func (d *reader) take(p []byte) int {
 // full fills p from the buffer and then straight from the source.
 func (d *reader) full(p []byte) error {
 	for n := d.take(p); n < len(p); {
-		m, err := d.read(p[n:])
+		m, err := d.read(p[n:], true)
 		if err != nil {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF

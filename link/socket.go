@@ -1,7 +1,10 @@
 package link
 
 import (
+	"fmt"
 	"io"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"unsafe"
 
@@ -22,6 +25,49 @@ type socketReader struct {
 	n   int
 	err error
 	try func(fd uintptr) bool // attempt, bound once so that a read makes no garbage
+
+	whole  bool        // all of p is on its way
+	raised atomic.Bool // SO_RCVLOWAT may be above 1
+}
+
+// Bulk data comes in many packets. With SO_RCVLOWAT the kernel wakes the reader once for up to lowWaterMost bytes, if
+// at least lowWaterFrom are due.
+const (
+	lowWaterFrom = 128 << 10
+	lowWaterMost = 1 << 20
+)
+
+// hasLowWater reports whether the kernel enlarges a socket's buffer for SO_RCVLOWAT, and signals when that is lowered.
+var hasLowWater = sync.OnceValue(func() bool {
+	var u unix.Utsname
+	var major, minor int
+	if unix.Uname(&u) == nil {
+		_, _ = fmt.Sscanf(unix.ByteSliceToString(u.Release[:]), "%d.%d", &major, &minor) // else it counts as old
+	}
+	return major > 4 || major == 4 && minor >= 18
+})
+
+func setLowWater(fd uintptr, bytes int) {
+	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVLOWAT, bytes) // it fails only for a closed socket
+}
+
+// beforeWait tells the kernel how many bytes the reader is about to wait for.
+func (r *socketReader) beforeWait(fd uintptr) {
+	switch {
+	case r.whole && len(r.p) >= lowWaterFrom && hasLowWater():
+		r.raised.Store(true)
+		setLowWater(fd, min(len(r.p), lowWaterMost))
+	case r.raised.Load():
+		setLowWater(fd, 1)
+		r.raised.Store(false)
+	}
+}
+
+// nudge has the reader take what has come so far, so that a slow line does not look dead. Any goroutine may call it.
+func (r *socketReader) nudge() {
+	if r != nil && r.raised.Load() {
+		_ = r.raw.Control(func(fd uintptr) { setLowWater(fd, 1) }) // the reader hears of an error, too
+	}
 }
 
 func newSocketReader(raw syscall.RawConn) *socketReader {
@@ -58,6 +104,7 @@ func (r *socketReader) attempt(fd uintptr) bool {
 			return true
 		case unix.EAGAIN:
 			r.n = 0
+			r.beforeWait(fd)
 			return false
 		case unix.EINTR:
 		default:
