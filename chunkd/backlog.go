@@ -13,9 +13,10 @@ const (
 	backlogCost = 4 << 10   // bytes that an entry counts for beside its data
 )
 
-// backlog keeps large writes off the read goroutines. One connection carries the writes for all disks of the server, and
-// a store that has enough to do makes its caller wait: on the read goroutine that would leave the other disks idle. The same
-// goes for a write of any size to a chunk whose extent map has to be read first.
+// backlog keeps large writes off the read goroutines while their disk has no room for them. One connection carries the
+// writes for all disks of the server, and a store that has enough to do makes its caller wait: on the read goroutine that
+// would leave the other disks idle. The same goes for a write of any size to a chunk whose extent map has to be read
+// first.
 //
 // Each chunk with such writes has a queue and a goroutine. What else comes for the chunk meanwhile joins the queue, so
 // its requests keep their order. When the queues have all the memory that they may, the read goroutines wait again, each
@@ -53,16 +54,9 @@ func (s *Server) backlogLimit() int64 {
 	return most
 }
 
-// concerns says whether a request with so many bytes of data has to be offered to add.
-func (b *backlog) concerns(size int) bool { return size >= backlogFrom || b.some.Load() }
-
-// add has do called behind what waits for a chunk. false: nothing does, and the caller is to carry the request out.
-func (b *backlog) add(id chunk.ID, size int, do func()) bool {
-	return b.enter(id, size, size >= backlogFrom, do)
-}
-
-// enter is add for a request that may begin a queue, or only join one.
-func (b *backlog) enter(id chunk.ID, size int, begins bool, do func()) bool {
+// add has do called behind what waits for a chunk. Unless the request begins a queue, it only joins one. false: the
+// caller is to carry the request out.
+func (b *backlog) add(id chunk.ID, size int, begins bool, do func()) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e := backlogEntry{do, int64(size) + backlogCost}

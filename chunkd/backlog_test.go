@@ -55,13 +55,13 @@ func TestBacklogIsBounded(t *testing.T) {
 	disk, added := make(chan struct{}), make(chan bool, room+1)
 	go func() {
 		for range cap(added) {
-			added <- b.add(1, size, func() { <-disk })
+			added <- b.add(1, size, true, func() { <-disk })
 		}
 	}()
 	for range room {
 		<-added
 	}
-	if b.add(2, size, func() {}) {
+	if b.add(2, size, true, func() {}) {
 		t.Error("a write to another chunk was queued beyond the limit")
 	}
 	if len(added) > 0 || b.held() > b.most() {

@@ -73,7 +73,7 @@ func (s *Server) reserve(r *link.Request) {
 		r.Reply(&wire.Empty{}, nil, nil)
 		s.leave()
 	}
-	if !s.backlog.add(m.Chunk, 0, set) { // the mount counts on what it has sent being on the disk
+	if !s.backlog.add(m.Chunk, 0, false, set) { // the mount counts on what it has sent being on the disk
 		set()
 	}
 }

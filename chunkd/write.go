@@ -92,11 +92,21 @@ func (s *Server) write(r *link.Request) {
 			defer s.readNoFurther(r.Conn(), answered)
 		}
 	}
-	if s.backlog.concerns(w.size) && s.backlog.add(w.m.Chunk, w.size, w.keepLater) {
+	if waits := w.size >= backlogFrom && !w.hasRoom(); (waits || s.backlog.some.Load()) &&
+		s.backlog.add(w.m.Chunk, w.size, waits, w.keepLater) {
 		return
 	}
 	w.mayDefer = true
 	w.keep(more, !chained && !held)
+}
+
+// hasRoom reports whether the chunk's disk would take a large write at once.
+func (w *writing) hasRoom() bool {
+	if w.m.Background {
+		return false
+	}
+	d, _, err := w.s.shelf.find(w.m.Chunk)
+	return err == nil && d.store.HasRoom()
 }
 
 // keepLater is keep on a goroutine of the backlog. At a hard disk mounts take turns, however many chunks each writes.
@@ -121,7 +131,7 @@ func (w *writing) keepLater() {
 func (w *writing) keep(more, here bool) {
 	t, err := w.store(more)
 	if err == errUncached {
-		if w.mayDefer = false; !w.s.backlog.enter(w.m.Chunk, w.size, true, w.keepLater) {
+		if w.mayDefer = false; !w.s.backlog.add(w.m.Chunk, w.size, true, w.keepLater) {
 			w.keep(more, here)
 		}
 		return

@@ -135,3 +135,13 @@ func (s *Store) ease(began time.Time) {
 		}
 	}
 }
+
+// HasRoom reports whether a large write would most likely be taken without a wait. On a hard disk one may have to log
+// the writes that were gathered before it, so the answer is no.
+func (s *Store) HasRoom() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	heads := &s.frames.heads
+	return !s.sched.hdd && !s.short.on && !s.pacing.cleaning && s.mayEnter() &&
+		!s.frames.full(&heads[headBulk]) && !s.frames.full(&heads[headSmall])
+}
