@@ -125,6 +125,9 @@ type WriteFlags struct {
 	PartOf Syscall
 	// Epoch, unless 0, makes the write fail with ErrEpoch if it is not File.Epoch any more.
 	Epoch uint32
+	// Buffer, unless nil, points to the bytes that are written, which are from buffer.Get. If they are a whole block of
+	// the file, WriteAt keeps them instead of a copy, and sets *Buffer to nil. The caller must not touch them then.
+	Buffer *[]byte
 }
 
 // Modes of Allocate, as in fallocate(2).

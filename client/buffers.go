@@ -37,9 +37,14 @@ func (m *fileMemory) Get(n int) *writeback.Buffer {
 	for size < n {
 		size *= bufferStep
 	}
+	return m.wrap(buffer.Get(size))
+}
+
+// wrap takes over bytes from buffer.Get.
+func (m *fileMemory) wrap(bytes []byte) *writeback.Buffer {
 	s := buffers.Get().(*writeback.Buffer)
-	s.Bytes, s.Owner = buffer.Get(size), m
-	m.budget.add(m, int64(size)+bufferCost)
+	s.Bytes, s.Owner = bytes, m
+	m.budget.add(m, int64(len(bytes))+bufferCost)
 	return s
 }
 

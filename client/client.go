@@ -67,6 +67,7 @@ type Client struct {
 	reader    *reader.Reader
 	budget    *budget
 	newFiles  newFiles
+	readBacks readBacks
 	writeback writeback.Config
 	batches   chan struct{} // Commits in work
 	surveys   int64         // questions at a time about the holes of one file

@@ -97,6 +97,7 @@ func (n *node) enterToOpen(ctx context.Context) error {
 func (n *node) open(flags uint32) *File {
 	f := n.newFile(flags, n.life.Unheld())
 	f.saveOpen()
+	f.noteOpen()
 	return f
 }
 
@@ -263,7 +264,8 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 	}
 	failures := n.loss.seq
 	urgent := !flags.Sync && n.file().AwaitsSync(len(p))
-	n.write(off, p, urgent)
+	n.write(off, p, flags.Buffer, urgent)
+	f.noteWrite()
 	room.end()
 	if !flags.Mapped {
 		killed = n.kill(flags.Kill)
@@ -280,8 +282,8 @@ func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFl
 }
 
 // write puts p among the unwritten data; urgent: and begins to make it durable.
-// mu and W are held.
-func (n *node) write(off int64, p []byte, urgent bool) {
+// own is WriteFlags.Buffer. mu and W are held.
+func (n *node) write(off int64, p []byte, own *[]byte, urgent bool) {
 	if len(p) == 0 {
 		return
 	}
@@ -289,7 +291,12 @@ func (n *node) write(off int64, p []byte, urgent bool) {
 	d := n.file()
 	end := uint64(off) + uint64(len(p))
 	d.dropCached(uint64(off), end)
-	d.Write(n.c.now(), off, p, urgent)
+	if own != nil && len(p) == blockSize && cap(*own) == blockSize && off%blockSize == 0 {
+		d.WriteBlock(n.c.now(), off, d.memory.wrap(*own), urgent)
+		*own = nil
+	} else {
+		d.Write(n.c.now(), off, p, urgent)
+	}
 	for index := uint32(off / chunk.Size); uint64(index)*chunk.Size+chunk.Size/2 < end; index++ {
 		d.leaseAhead(index + 1)
 	}

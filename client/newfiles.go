@@ -50,7 +50,7 @@ func (s *newFiles) closed(now int64, size uint64) {
 
 // decide has the master told when the expectation has changed, or before it forgets. mu is held.
 func (s *newFiles) decide(now int64) {
-	small := s.mean > 0 && s.mean < smallMean && s.opened < unfinished
+	small := s.small() && s.opened < unfinished
 	if small == s.told && (!small || now-s.toldAt < int64(wire.SmallFilesFor/2)) {
 		return
 	}
@@ -59,6 +59,15 @@ func (s *newFiles) decide(now int64) {
 	case s.changed <- struct{}{}:
 	default:
 	}
+}
+
+func (s *newFiles) small() bool { return s.mean > 0 && s.mean < smallMean }
+
+// wereSmall reports whether the last new files were.
+func (s *newFiles) wereSmall() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.small()
 }
 
 // expectsSmall is what the master is to be told.

@@ -233,7 +233,7 @@ func TestLossDuringSyncWrite(t *testing.T) {
 	var err error
 	l.withNode(f.Ino(), func(n *node) {
 		before := n.loss.seq
-		n.write(0, []byte("a"), false)
+		n.write(0, []byte("a"), nil, false)
 		n.file().DeniedW(status.ReadOnly)
 		n.proto.Dispatch()
 		err = f.syncWrite(bg, before)

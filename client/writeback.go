@@ -41,6 +41,7 @@ type fileData struct {
 	queued  bool   // in Client.tasks, which pins the node
 	resting bool   // and passed by for a moment
 	gaveUp  bool   // a write, since W was granted; see node.idle
+	unread  bool   // no program has opened it for reading since it was written; see readback.go
 	bill    bill
 	memory  fileMemory
 	sending chan struct{} // an element for each stripe that is being sent; made with the first

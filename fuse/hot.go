@@ -158,6 +158,16 @@ func (f *fileSystem) BeginRead(b *transport.Frame, batched bool) (n int, ok bool
 	}, b.Request(), b.Out)
 }
 
+// AnswerWrite is transport.Handler's.
+func (f *fileSystem) AnswerWrite(b *transport.Frame) (n int, ok bool) {
+	return f.answerBy(fixed(func(f *fileSystem, in *gofuse.WriteIn, _ []byte, out *gofuse.WriteOut) (code gofuse.Status) {
+		ctx := f.context(nil, &in.InHeader)
+		ctx.Data = &b.Data
+		out.Size, code = f.writev(ctx, in, [][]byte{b.Data})
+		return code
+	}), b.Request(), b.Out)
+}
+
 // Finish is transport.PendingRead's.
 func (r *reading) Finish() (n int, code gofuse.Status) {
 	n, code, _ = r.f.carryOut(func(f *fileSystem, _, _ []byte) (n int, code gofuse.Status, ok bool) {

@@ -140,12 +140,16 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gof
 
 // Writev is what go-fuse calls for a WRITE. From /dev/fuse data is one piece.
 func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][]byte) (written uint32, code gofuse.Status) {
+	return f.writev(f.context(cancel, &in.InHeader), in, data)
+}
+
+func (f *fileSystem) writev(ctx *transport.Request, in *gofuse.WriteIn, data [][]byte) (written uint32, code gofuse.Status) {
 	defer f.meters.observe(opWrite, time.Now(), &code)
 	h := f.open.file(in.Fh)
 	if h == nil {
 		return 0, gofuse.EBADF
 	}
-	ctx, mapped := f.context(cancel, &in.InHeader), in.WriteFlags&gofuse.WRITE_CACHE != 0
+	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
 	if mapped {
 		written, code = f.writeBack(ctx, h, in, data)
 	} else {

@@ -110,7 +110,7 @@ func (f *fileSystem) opened(ctx *transport.Request, file *client.File, in *gofus
 	}
 	first, keep := h.open.Add(&h.Handle, &cache.Opening{
 		Attr: f.shown(in, &a), Thread: in.Pid, Grew: grew, Shrank: shrank, BesideWriter: file.BesideWriter(),
-		Fresh: file.KeepCache(), MayBypass: mayBypass,
+		Fresh: file.KeepCache(), MayBypass: mayBypass, Stream: f.mapsDirect && client.ExpectsStream(file),
 	})
 	if first && f.copies.Doubted(h.Ino) {
 		h.open.ForgetSize()

@@ -27,7 +27,7 @@ func (f *fileSystem) write(ctx *transport.Request, h *handle, in *gofuse.WriteIn
 		written, err := writePieces(ctx, h, in, data, w)
 		return int64(in.Offset), written, abi.StatusOf(err)
 	}
-	w.Sync = h.Direct && in.Flags&unix.O_DSYNC != 0
+	w.Sync, w.Buffer = h.Direct && in.Flags&unix.O_DSYNC != 0, ctx.Data
 	if at, written, code = f.placeAndWrite(ctx, h, in, data, w); code != gofuse.OK && isDirect(in) {
 		f.calls.Yield(in.Unique)
 		f.writeFailed(in.NodeId, in.Offset+uint64(in.Size), code)

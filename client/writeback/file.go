@@ -186,28 +186,51 @@ func Pieces(off, n int64, each func(index uint32, off, n uint32)) {
 func (f *File) Write(now, off int64, p []byte, urgent bool) {
 	f.stamp++
 	Pieces(off, int64(len(p)), func(index uint32, in, m uint32) {
-		w := f.Use(now, index)
-		w.end = max(w.end, in+m)
-		w.coding.asked = urgent || w.coding.asked && len(w.dirty)+len(w.coding.frozen) > 0
+		w := f.beginWrite(now, index, in+m, urgent)
 		for m > 0 {
 			k := min(m, BlockSize-in%BlockSize)
-			e := w.dirty.put(f.memoryAt(now, index, in), in, p[:k], f.stamp, now)
-			if urgent {
-				e.Sync, e.ready = true, true
-				w.start()
-			}
-			if e.end()%BlockSize == 0 && e.Len >= fullEnough && (!e.ready || w.codable()) {
-				e.ready = true
-				if !w.holdsBack() {
-					w.start()
-				}
-			}
-			if e.Len == BlockSize {
-				f.stream = stream{index, e.end(), now}
-			}
+			w.wrote(now, w.dirty.put(f.memoryAt(now, index, in), in, p[:k], f.stamp, now), urgent)
 			p, in, m = p[k:], in+k, m-k
 		}
 	})
+}
+
+// WriteBlock is Write for the BlockSize bytes of b, which it takes over. off is a multiple of BlockSize.
+func (f *File) WriteBlock(now, off int64, b *Buffer, urgent bool) {
+	f.stamp++
+	in := uint32(off % chunk.Size)
+	w := f.beginWrite(now, uint32(off/chunk.Size), in+BlockSize, urgent)
+	old := w.dirty.replace(in, in+BlockSize)
+	b.users = 1
+	e := &Extent{Off: in, Len: BlockSize, buf: b, Data: b.Bytes, stamp: f.stamp, born: now}
+	e.inherit(&old)
+	w.dirty.insert(e)
+	w.wrote(now, e, urgent)
+}
+
+// beginWrite returns the chunk for a write that ends at end in it.
+func (f *File) beginWrite(now int64, index, end uint32, urgent bool) *Chunk {
+	w := f.Use(now, index)
+	w.end = max(w.end, end)
+	w.coding.asked = urgent || w.coding.asked && len(w.dirty)+len(w.coding.frozen) > 0
+	return w
+}
+
+// wrote has an extent sent that has got new bytes, if it is full or they are urgent.
+func (w *Chunk) wrote(now int64, e *Extent, urgent bool) {
+	if urgent {
+		e.Sync, e.ready = true, true
+		w.start()
+	}
+	if e.end()%BlockSize == 0 && e.Len >= fullEnough && (!e.ready || w.codable()) {
+		e.ready = true
+		if !w.holdsBack() {
+			w.start()
+		}
+	}
+	if e.Len == BlockSize {
+		w.f.stream = stream{w.index, e.end(), now}
+	}
 }
 
 // Zero makes off..off+n read as zeros. Chunks that are neither written here nor exist are holes.

@@ -9,10 +9,10 @@ import (
 
 // handles counts those of an inode. Guarded by Inode.mu.
 type handles struct {
-	all       int
-	cached    int // go through the page cache
-	readers   int // read through it
-	appenders int // append around it
+	all     int
+	cached  int // go through the page cache
+	readers int // read through it
+	writers int // append or write a stream around it
 }
 
 // count adds d handles like h. mu is held.
@@ -26,7 +26,8 @@ func (o *Inode) count(h *state.Handle, d int) {
 	o.handles.all += d
 	add(&o.handles.cached, !h.Direct)
 	add(&o.handles.readers, !h.Direct && mode != unix.O_WRONLY)
-	add(&o.handles.appenders, h.Direct && mode != unix.O_RDONLY && h.Flags&unix.O_APPEND != 0)
+	appends, streams := mode != unix.O_RDONLY && h.Flags&unix.O_APPEND != 0, mode == unix.O_WRONLY && h.Flags&unix.O_DIRECT == 0
+	add(&o.handles.writers, h.Direct && (appends || streams))
 	add(&o.size.Writers, !h.Direct && mode != unix.O_RDONLY)
 	add(&o.size.Direct, h.Direct && mode != unix.O_RDONLY)
 	add(&o.size.Mappable, mode == unix.O_RDWR)
@@ -40,14 +41,15 @@ type Opening struct {
 	BesideWriter bool // another mount is writing it
 	Fresh        bool // pages from earlier opens are still good
 	MayBypass    bool // the program loses nothing if the handle is direct
+	Stream       bool // see client.ExpectsStream
 }
 
 // bypasses says whether a new handle goes around the page cache.
 //
 // For O_DIRECT that lets several writers work at once. An append does, because the kernel puts it into its pages at the
-// size that it last saw. But every append around the page cache outdates the last page, so one mount does not mix the
-// two ways: the later handle follows the earlier one. Beside a writer on another mount a reader is direct, so that the
-// end of the file can come from that mount.
+// size that it last saw. A stream does, because filling pages would cost more than all else. But each such write
+// outdates the last page, so one mount does not mix the two ways: the later handle follows the earlier one. Beside a
+// writer on another mount a reader is direct, so that the end of the file can come from that mount.
 func (h *handles) bypasses(flags uint32, open *Opening) bool {
 	switch mode := flags & unix.O_ACCMODE; {
 	case flags&unix.O_DIRECT != 0:
@@ -55,9 +57,11 @@ func (h *handles) bypasses(flags uint32, open *Opening) bool {
 	case mode != unix.O_RDONLY && flags&unix.O_APPEND != 0:
 		return h.readers == 0 || open.Grew || open.Shrank
 	case mode == unix.O_RDONLY:
-		return h.appenders > 0 || open.BesideWriter
+		return h.writers > 0 || open.BesideWriter
+	case mode == unix.O_WRONLY:
+		return open.Stream && h.cached == 0
 	default:
-		return h.appenders > 0 && mode == unix.O_RDWR
+		return h.writers > 0
 	}
 }
 

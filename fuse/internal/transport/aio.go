@@ -93,7 +93,7 @@ func (a *aio) probe(device int) error {
 		return errors.New("the kernel's AIO ring has an unknown layout")
 	}
 	const never = 1 << 62
-	b := newFrame(0)
+	b := &Frame{Out: make([]byte, abi.OutHeaderSize)}
 	b.fd, b.m = device, abi.Refuse(b.Out, never, gofuse.EIO)
 	a.answer(b)
 	result := 0

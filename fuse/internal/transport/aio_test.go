@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/fusetest"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/timeout"
 )
 
@@ -32,7 +33,8 @@ func TestAnswerIsNeverDropped(t *testing.T) {
 		abi.OutHeaderSize: false, -int(unix.ENOENT): false, -int(unix.ENODEV): false,
 		0: true, 8: true, -int(unix.EINVAL): true, -int(unix.EAGAIN): true, -int(unix.EINTR): true, -int(unix.ENOMEM): true,
 	} {
-		b := newFrame(smallFrame)
+		b := r.frames.take(&inbox{place: new(state.Request)}, 0)
+		b.saved = nil
 		b.fd, b.m = device[0], abi.Refuse(b.Out, 42, gofuse.EPERM)
 		answer := bytes.Clone(b.Out[:b.m])
 		r.submitted(b, result)

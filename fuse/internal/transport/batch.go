@@ -86,17 +86,16 @@ func (r *loop) next(awake bool) (*Frame, error) {
 		if len(r.backlog) > 0 {
 			return r.nextParked(), nil
 		}
-		b := r.frames.next()
-		fd, n, err := r.read(b.in, awake)
+		r.frames.gate.Enter(0)
+		fd, n, err := r.read(awake)
 		if err != nil {
-			r.frames.large.Put(b)
 			if err == errPaused && !r.isSpare() {
 				r.pause.Load().restReader()
 				continue
 			}
 			return nil, err
 		}
-		b = r.take(b, fd, n)
+		b := r.take(fd, n)
 		if b.thread != 0 { // the kernel sends some in nobody's name
 			t.many, t.last = t.aio != nil && (b.thread != t.last || r.remotes.Load() > 0), b.thread
 		}
@@ -109,9 +108,9 @@ func (r *loop) next(awake bool) (*Frame, error) {
 	return b, nil
 }
 
-// take puts a request of n bytes in the batch that was read into b.
-func (r *loop) take(b *Frame, fd, n int) *Frame {
-	b = r.received(b, fd, n)
+// take puts the request of n bytes that was read in the batch.
+func (r *loop) take(fd, n int) *Frame {
+	b := r.received(fd, n)
 	r.batch.todo = append(r.batch.todo, b)
 	return b
 }
@@ -119,16 +118,14 @@ func (r *loop) take(b *Frame, fd, n int) *Frame {
 // gather takes what requests there are. A large one is the last: its memory is to be asked for.
 func (r *loop) gather() {
 	for t := &r.batch; t.size() < maxBatch && len(t.todo) < gatherMost; {
-		b := r.frames.large.Get().(*Frame)
-		n, err := r.tryRead(b.in)
+		n, err := r.tryRead()
 		if err == nil {
 			r.gathered.Inc()
-			if b = r.take(b, r.awake, n); b.size() > 0 {
+			if r.take(r.awake, n).held > 0 {
 				break
 			}
 			continue
 		}
-		r.frames.large.Put(b)
 		if !passing(err) {
 			t.over = err != unix.EAGAIN && err != errPaused
 			return

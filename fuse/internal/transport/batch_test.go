@@ -70,7 +70,7 @@ func looksAtNames(t *testing.T, dir string, n int) (calls []func()) {
 
 // TestRequestsAreGathered: what waits is read and answered together, however much it is.
 func TestRequestsAreGathered(t *testing.T) {
-	f, dir := mountFlat(t)
+	f, dir := mountFlatOn(t, 2, 0) // also without waiting awake
 	for _, n := range []int{3, gatherMost, maxBatch + 9} {
 		before := f.conn.gathered.Get()
 		f.pileUp(t, looksAtNames(t, dir, n)...).Wait()

@@ -77,6 +77,7 @@ type Request struct {
 	opcode          uint32
 	As              auth.User       // whom the caller is mapped to; user 0: nobody who needs a check
 	Caller          gofuse.Owner    // as in the header
+	Data            *[]byte         // Frame.Data of a WRITE, or nil
 	cancel          <-chan struct{} // go-fuse's; closed by an INTERRUPT; nil: it is not with go-fuse
 
 	verdict atomic.Int32 // given once: last, or the look that finds the program killed

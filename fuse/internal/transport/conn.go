@@ -82,9 +82,9 @@ func NewConn(fd int, cfg Config) (*Conn, error) {
 		_ = unix.Close(fd)
 		return nil, err
 	}
-	if cfg.Spin > 0 && runtime.GOMAXPROCS(0) > 1 {
+	if runtime.GOMAXPROCS(0) > 1 {
 		if clone, err := cloneDevice(fd); err != nil {
-			r.log.Debug("requests are not awaited awake", "err", err)
+			r.log.Debug("requests are read one by one", "err", err)
 		} else {
 			r.useClone(clone)
 		}
@@ -103,13 +103,14 @@ func (r *Conn) useClone(fd int) {
 
 // initialize answers the first request, INIT.
 func (r *Conn) initialize() error {
-	b := r.frames.next()
-	n, err := unix.Read(r.fd, b.in)
+	in := make([]byte, writeHeader+abi.MaxRequest) // the kernel wants room for any request
+	n, err := unix.Read(r.fd, in)
 	if err != nil {
 		return fmt.Errorf("handshake with the kernel: %w", err)
 	}
-	b = r.frames.fit(b, n)
-	b.begin(r.fd, n)
+	x := &r.loops[0].inbox
+	x.place = new(state.Request) // a successor must not find it in the Store
+	b := r.frames.take(x, copy(x.place.Bytes[:], in[:n]))
 	defer r.frames.put(b)
 	if err := r.handler.Negotiate(b.Request()); err != nil {
 		return err
@@ -233,9 +234,7 @@ func (r *Conn) answer(b *Frame, later bool) error {
 		r.pause.Load().holdWrite(b)
 	}
 	m, done := r.handler.Admit(b.Request(), b.Out)
-	if b.saved != nil { // INIT is not
-		b.saved.Begin()
-	}
+	b.saved.Begin()
 	switch {
 	case done:
 	case interrupt:
@@ -248,11 +247,14 @@ func (r *Conn) answer(b *Frame, later bool) error {
 		if m, done = r.handler.BeginRead(b, later); b.Disk != nil || b.Remote != nil {
 			return nil
 		}
+	case r.hot && b.Data != nil:
+		m, done = r.handler.AnswerWrite(b)
 	case r.hot, b.opcode == abi.OpSyncFS: // Server does not know that one
 		m, done = r.handler.AnswerHot(b.Request(), b.Out)
 	}
 	if !done {
 		var code gofuse.Status
+		b.join()
 		if m, code = r.server.HandleRequest([][]byte{b.Request()}, [][]byte{b.Out}); code != gofuse.OK {
 			m = abi.Refuse(b.Out, b.unique, code)
 		}

@@ -58,10 +58,12 @@ func (*flat) GetAttr(_ <-chan struct{}, _ *gofuse.GetAttrIn, out *gofuse.AttrOut
 	return gofuse.OK
 }
 
-func mountFlat(t *testing.T) (*flat, string) { return mountFlatOn(t, 2) }
+const flatSpin = 50 * time.Microsecond
+
+func mountFlat(t *testing.T) (*flat, string) { return mountFlatOn(t, 2, flatSpin) }
 
 // mountFlatOn mounts with the loops of so many processors. The mount is gone when the test ends.
-func mountFlatOn(t *testing.T, cores int) (*flat, string) {
+func mountFlatOn(t *testing.T, cores int, spin time.Duration) (*flat, string) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cores))
 	fusetest.NeedFuse(t)
@@ -74,7 +76,7 @@ func mountFlatOn(t *testing.T, cores int) (*flat, string) {
 	store, _ := state.Open(nil)
 	f.conn, err = NewConn(fd, Config{
 		Server: gofuse.NewProtocolServer(f, &gofuse.MountOptions{}), Handler: f, Calls: new(Calls),
-		Store: store, Spin: 50 * time.Microsecond, Log: slog.Default(),
+		Store: store, Spin: spin, Log: slog.Default(),
 	})
 	if err != nil {
 		t.Fatal(err, unix.Unmount(dir, unix.MNT_DETACH))

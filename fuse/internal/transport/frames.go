@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"slices"
 	"sync"
 	"unsafe"
 
@@ -13,16 +14,21 @@ import (
 )
 
 const (
-	headroom   = 4096 // beyond the data: headers, the fixed part of a request or answer
-	smallFrame = 8192 // holds two names, or a symbolic link's target
+	headroom    = 4096 // beyond the data: headers, the fixed part of an answer
+	smallFrame  = 8192 // holds two names, or a symbolic link's target
+	writeHeader = int(unsafe.Sizeof(gofuse.WriteIn{}))
 )
 
-// Frame is room for a request and its answer. Only a request that is being read, or that
-// is large, has room for the largest, and only a large answer has a large out: a request
-// may have to wait long, with many others.
+// Frame is room for a request and its answer. Only a large request or answer has a large buffer: a request may have to
+// wait long, with many others.
 type Frame struct {
-	in, Out []byte
-	little  []byte // out, for most answers
+	in, Out      []byte
+	room, little []byte // in and Out, for most requests
+	held         int64  // bytes in large buffers, by frames.gate
+
+	// Data has the bytes of a large WRITE, which are then not in Request. It begins a buffer of abi.MaxRequest bytes from
+	// package buffer. A handler that keeps that sets Data to nil.
+	Data []byte
 
 	// Of the request that is in it, as the kernel sent it: who carries it out need not leave in as it is.
 	fd, n  int // where it came from and the answer goes; its length
@@ -43,70 +49,71 @@ type Frame struct {
 // Request is the request that is in b.
 func (b *Frame) Request() []byte { return b.in[:b.n] }
 
-// begin takes note of a request of n bytes.
-func (b *Frame) begin(fd, n int) {
-	b.fd, b.n, b.m, b.lost = fd, n, 0, false
-	b.unique, b.thread, b.opcode = 0, 0, 0
-	if n >= abi.HeaderSize {
-		h := abi.Header(b.in)
-		b.unique, b.thread, b.opcode = h.Unique, h.Pid, h.Opcode
+// join puts Data behind the request's header.
+func (b *Frame) join() {
+	if b.Data != nil {
+		b.in = slices.Concat(b.Request(), b.Data)
+		buffer.Put(b.Data)
+		b.n, b.Data = len(b.in), nil
 	}
-}
-
-func newFrame(size int) *Frame {
-	f := &Frame{in: make([]byte, size), little: make([]byte, smallFrame)}
-	f.Out = f.little
-	return f
 }
 
 // frames are those of all requests. The next request is read later while those in work have
 // much memory.
 type frames struct {
-	large sync.Pool    // *frame, with a large in
-	small sync.Pool    // *frame
-	gate  *buffer.Gate // for large buffers of requests in work
+	free sync.Pool    // *Frame
+	gate *buffer.Gate // for large buffers of requests in work
 }
 
 func (f *frames) init(memory func() int64) {
-	f.large.New = func() any { return newFrame(abi.MaxRequest + headroom) }
-	f.small.New = func() any { return newFrame(smallFrame) }
+	f.free.New = func() any { return &Frame{room: make([]byte, smallFrame), little: make([]byte, smallFrame)} }
 	f.gate = buffer.NewGate(memory)
 }
 
-// next returns the frame for the next request. Only who has the right to read calls it.
-func (f *frames) next() *Frame {
-	f.gate.Enter(0)
-	return f.large.Get().(*Frame)
+// inbox is where a loop reads a request to. Its beginning goes into the Store, and the rest to where the bytes of a WRITE
+// fill block from its start. So a large WRITE is never copied.
+type inbox struct {
+	place *state.Request // nil: none is taken yet
+	block []byte         // likewise
 }
 
-// fit gives a request of n bytes, which b was read into, the frame that it needs.
-func (f *frames) fit(b *Frame, n int) *Frame {
-	if n <= smallFrame {
-		s := f.small.Get().(*Frame)
-		copy(s.in, b.in[:n])
-		f.large.Put(b)
-		b = s
+// rest is the part of block for what does not fit into place.
+func (x *inbox) rest() []byte {
+	if x.block == nil {
+		x.block = buffer.Get(abi.MaxRequest)
 	}
-	if need := answerSize(b.in[:n]) + headroom; need > smallFrame {
-		// A disk writes to it, so that it lies in huge pages; in was measured to take small
-		// requests a little slower there.
-		b.Out = buffer.Get(need)
+	return x.block[state.RequestSize-writeHeader:]
+}
+
+// take returns the frame for the request of n bytes in x.
+func (f *frames) take(x *inbox, n int) *Frame {
+	b := f.free.Get().(*Frame)
+	head, rest := x.place.Bytes[:min(n, state.RequestSize)], x.rest()[:max(n-state.RequestSize, 0)]
+	b.in, b.Out, b.n, b.m, b.lost, b.held = b.room, b.little, n, 0, false, 0
+	switch {
+	case n <= smallFrame:
+		copy(b.in[copy(b.in, head):], rest)
+	case abi.Header(head).Opcode == abi.OpWrite:
+		b.n = copy(b.in, head[:writeHeader])
+		copy(x.block, head[writeHeader:])
+		b.Data, b.held, x.block = x.block[:n-writeHeader], abi.MaxRequest, nil
+	default:
+		b.in, b.held = slices.Concat(head, rest), int64(n)
 	}
-	if size := b.size(); size > 0 {
-		f.gate.Take(size)
+	b.saved, x.place = x.place, nil
+	b.unique, b.thread, b.opcode = 0, 0, 0
+	if n >= abi.HeaderSize {
+		h := abi.Header(b.in)
+		b.unique, b.thread, b.opcode = h.Unique, h.Pid, h.Opcode
+	}
+	if need := answerSize(b.Request()) + headroom; need > smallFrame {
+		b.Out = buffer.Get(need) // a disk writes to it, so that it lies in huge pages
+		b.held += int64(cap(b.Out))
+	}
+	if b.held > 0 {
+		f.gate.Take(b.held)
 	}
 	return b
-}
-
-// size is how many bytes b has in large buffers.
-func (b *Frame) size() (n int64) {
-	if len(b.in) > smallFrame {
-		n = int64(len(b.in))
-	}
-	if len(b.Out) > smallFrame {
-		n += int64(cap(b.Out))
-	}
-	return n
 }
 
 // put takes the frame of a request back that was answered.
@@ -114,18 +121,15 @@ func (f *frames) put(b *Frame) {
 	if !b.View.Empty() {
 		b.View.Release()
 	}
-	if size := b.size(); size > 0 {
-		f.gate.Leave(size)
+	if b.held > 0 {
+		f.gate.Leave(b.held)
 	}
 	if len(b.Out) > smallFrame {
 		buffer.Put(b.Out)
-		b.Out = b.little
 	}
-	if len(b.in) > smallFrame {
-		f.large.Put(b)
-	} else {
-		f.small.Put(b)
-	}
+	buffer.Put(b.Data)
+	b.in, b.Out, b.Data = nil, nil, nil
+	f.free.Put(b)
 }
 
 // answerSize is how many bytes the answer to a request may have beyond its fixed part. The layouts

@@ -34,6 +34,8 @@ type Handler interface {
 	AnswerHot(in, out []byte) (n int, done bool)
 	// BeginRead is AnswerHot for a READ. It may instead set b.Read and b.Remote or, if batched, b.Disk.
 	BeginRead(b *Frame, batched bool) (n int, done bool)
+	// AnswerWrite is AnswerHot for a WRITE with b.Data.
+	AnswerWrite(b *Frame) (n int, done bool)
 	// Answered sees the outcome of each request but READ, before the kernel does. It must not wait.
 	Answered(h *gofuse.InHeader, code gofuse.Status)
 	// Forget carries out a FORGET, which has no answer.

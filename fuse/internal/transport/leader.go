@@ -169,8 +169,12 @@ func (t *leader) watch() {
 
 // inline says whether a request is answered by the one who has the right to read.
 // It is not when the answer surely means work: moving many bytes, or waiting.
-func inline(in []byte) bool {
-	if len(in) < abi.HeaderSize || len(in) > InlineMost {
+func (b *Frame) inline() bool {
+	in := b.Request()
+	if len(b.Data) == abi.MaxRequest { // the handler keeps the buffer of a whole block
+		return abi.As[gofuse.WriteIn](in).Offset%abi.MaxRequest == 0
+	}
+	if len(in) < abi.HeaderSize || len(in)+len(b.Data) > InlineMost {
 		return false
 	}
 	switch abi.Header(in).Opcode {

@@ -25,9 +25,9 @@ type loop struct {
 	batch   batch
 	spinner spin
 	polling polling
-	holds   bool           // leader.inHand
-	place   *state.Request // of the next request; nil: none is taken yet
-	backlog []*Frame       // came before there was a client, and precede all that are read
+	holds   bool // leader.inHand
+	inbox   inbox
+	backlog []*Frame // came before there was a client, and precede all that are read
 }
 
 // addLoop makes a loop that does not run yet.
@@ -104,7 +104,7 @@ func (r *loop) work() {
 			r.end(err)
 			return
 		}
-		keep, later := inline(b.Request()), r.batch.mayRead()
+		keep, later := b.inline(), r.batch.mayRead()
 		polls := r.isSpare() || r.polling.count(r.awake)
 		switch {
 		case keep:
@@ -153,17 +153,17 @@ func (r *loop) work() {
 // just answered may wait awake: the next request is likely to come at once. Who was
 // made to read because an answer has to wait sleeps, and leaves the processor to
 // those that are waited for.
-func (r *loop) read(b []byte, answered bool) (fd, n int, err error) {
+func (r *loop) read(answered bool) (fd, n int, err error) {
 	if r.isSpare() {
-		n, err = r.tryRead(b)
+		n, err = r.tryRead()
 		return r.awake, n, err
 	}
-	if n, ok := r.polling.read(b); ok {
+	if n, ok := r.polling.read(); ok {
 		return r.awake, n, nil
 	}
 	if answered && r.awake >= 0 && r.spinner.begin() {
 		for r.spinner.more() {
-			if n, err = r.tryRead(b); err != unix.EAGAIN && !passing(err) {
+			if n, err = r.tryRead(); err != unix.EAGAIN && !passing(err) {
 				break
 			}
 		}
@@ -173,13 +173,13 @@ func (r *loop) read(b []byte, answered bool) (fd, n int, err error) {
 		}
 	}
 	for r.sparesRun() {
-		if n, err = r.tryRead(b); err != unix.EAGAIN && !passing(err) {
+		if n, err = r.tryRead(); err != unix.EAGAIN && !passing(err) {
 			return r.awake, n, err
 		}
 		_, _ = unix.Ppoll([]unix.PollFd{{Fd: int32(r.awake), Events: unix.POLLIN}}, nil, nil) // the read tells
 	}
 	for {
-		if n, err = r.receive(r.fd, b, true); !passing(err) {
+		if n, err = r.receive(r.fd, true); !passing(err) {
 			if err == nil {
 				r.hold()
 			}
@@ -188,16 +188,17 @@ func (r *loop) read(b []byte, answered bool) (fd, n int, err error) {
 	}
 }
 
-// receive reads a request: its beginning into the Store, and the rest to where it belongs in b. received must follow.
-func (r *loop) receive(fd int, b []byte, maySleep bool) (int, error) {
+// receive reads a request into the inbox. received must follow.
+func (r *loop) receive(fd int, maySleep bool) (int, error) {
 	if r.pausing() {
 		return 0, errPaused
 	}
-	if r.place == nil {
-		r.place = r.store.Requests.Take()
+	x := &r.inbox
+	if x.place == nil {
+		x.place = r.store.Requests.Take()
 	}
-	parts := [2]unix.Iovec{{Base: &r.place.Bytes[0], Len: state.RequestSize}, {Base: &b[state.RequestSize]}}
-	parts[1].SetLen(len(b) - state.RequestSize)
+	parts := [2]unix.Iovec{{Base: &x.place.Bytes[0], Len: state.RequestSize}, {Base: &x.rest()[0]}}
+	parts[1].SetLen(len(x.rest()))
 	var n uintptr
 	var e unix.Errno
 	if maySleep {
@@ -214,12 +215,10 @@ func (r *loop) receive(fd int, b []byte, maySleep bool) (int, error) {
 	return 0, e
 }
 
-// received returns the frame of a request of n bytes that was read with b.
-func (r *loop) received(b *Frame, fd, n int) *Frame {
-	copy(b.in[:n], r.place.Bytes[:])
-	b = r.frames.fit(b, n)
-	b.begin(fd, n)
-	b.saved, r.place = r.place, nil
+// received returns the frame of the request of n bytes in the inbox.
+func (r *loop) received(fd, n int) *Frame {
+	b := r.frames.take(&r.inbox, n)
+	b.fd = fd
 	b.direct = b.opcode == abi.OpWrite && r.calls.order.read(b.Request(), r.sparesRun())
 	r.inWork.Add(1)
 	return b

@@ -92,12 +92,13 @@ func (p *Pause) holdWrite(b *Frame) {
 	}
 	p.conn.calls.Yield(b.unique)
 	if (*holds)(new(abi.As[gofuse.WriteIn](b.Request()))) {
+		b.join()
 		p.mu.Lock()
 		p.held[b.unique] = b.Request()
 		p.mu.Unlock()
-		p.conn.frames.gate.Leave(b.size()) // the reader must not wait for this memory
+		p.conn.frames.gate.Leave(b.held) // the reader must not wait for this memory
 		p.Rest()
-		p.conn.frames.gate.Take(b.size())
+		p.conn.frames.gate.Take(b.held)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestBlockers(t *testing.T) {
 
 // TestPause: it waits for what was read, wakes a reader that sleeps, and leaves new requests to the kernel.
 func TestPause(t *testing.T) {
-	f, dir := mountFlatOn(t, 4*coresPerLoop)
+	f, dir := mountFlatOn(t, 4*coresPerLoop, flatSpin)
 	waiting, errs := f.waiting(t), make(chan error)
 	look := func(name string) { errs <- fusetest.Stat(filepath.Join(dir, name)) }
 	for round := range 3 {

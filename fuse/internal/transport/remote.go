@@ -94,7 +94,7 @@ const (
 // epoll_wait(2) for the kernel and for all connections, and wakes no other, not even the scheduler's watcher. At other times the
 // device is not in the poller: each request would wake that for nothing. It belongs to whoever has the right to read.
 type polling struct {
-	source func([]byte) (int, error) // reads without sleep
+	source func() (int, error) // reads without sleep
 
 	remote bool // the last request was such a READ
 	score  int
@@ -103,7 +103,6 @@ type polling struct {
 	latest atomic.Pointer[os.File] // file, for wake
 
 	try func(fd uintptr) bool // attempt, bound once so that a read makes no garbage
-	buf []byte
 	n   int
 	err error
 }
@@ -145,13 +144,11 @@ func (p *polling) end() {
 }
 
 // read waits for a request; not ok: it is to be read in the other way, which also tells what is wrong.
-func (p *polling) read(b []byte) (n int, ok bool) {
+func (p *polling) read() (n int, ok bool) {
 	if p.file == nil {
 		return 0, false
 	}
-	p.buf = b
-	err := p.raw.Read(p.try)
-	if p.buf = nil; err != nil || p.err != nil {
+	if err := p.raw.Read(p.try); err != nil || p.err != nil {
 		p.end()
 		return 0, false
 	}
@@ -168,7 +165,7 @@ func (p *polling) wake() {
 // attempt returns false when the device has to be waited for.
 func (p *polling) attempt(uintptr) bool {
 	for {
-		if p.n, p.err = p.source(p.buf); !passing(p.err) {
+		if p.n, p.err = p.source(); !passing(p.err) {
 			return p.err != unix.EAGAIN
 		}
 	}

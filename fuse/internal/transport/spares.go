@@ -44,9 +44,9 @@ func (r *Conn) recruit() {
 }
 
 // tryRead reads a request if there is one.
-func (r *loop) tryRead(b []byte) (int, error) {
+func (r *loop) tryRead() (int, error) {
 	r.hold()
-	n, err := r.receive(r.awake, b, false)
+	n, err := r.receive(r.awake, false)
 	if err != nil && len(r.batch.todo) == 0 {
 		r.release()
 	}

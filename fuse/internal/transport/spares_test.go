@@ -10,7 +10,7 @@ import (
 )
 
 func mountWithSpares(t *testing.T) (*flat, string) {
-	f, dir := mountFlatOn(t, 4*coresPerLoop)
+	f, dir := mountFlatOn(t, 4*coresPerLoop, flatSpin)
 	if f.conn.loops[0].batch.aio == nil {
 		t.Skip("without AIO requests are not gathered")
 	}

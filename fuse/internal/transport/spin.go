@@ -38,6 +38,9 @@ func (s *spin) init(most time.Duration, set *metrics.Set) {
 
 // begin says whether to wait awake; then end must be called.
 func (s *spin) begin() bool {
+	if s.most == 0 {
+		return false
+	}
 	if s.credit == 0 {
 		if s.rest--; s.rest > 0 {
 			return false

@@ -79,10 +79,10 @@ func Resume(
 			r.store.Requests.Put(q)
 			continue
 		}
-		s.place = q
-		b := r.frames.large.Get().(*Frame)
-		whole := copy(b.in, held[h.Unique])
-		b = s.received(b, devices[i], max(whole, int(min(h.Length, state.RequestSize))))
+		s.inbox.place = q
+		whole := len(held[h.Unique])
+		copy(s.inbox.rest(), held[h.Unique][min(whole, state.RequestSize):])
+		b := s.received(devices[i], max(whole, int(min(h.Length, state.RequestSize))))
 		b.lost = whole == 0 && !q.Repeatable()
 		s.backlog, unanswered = append(s.backlog, b), append(unanswered, q)
 	}
@@ -146,13 +146,12 @@ func (s *standby) readAll() error {
 		if time.Since(looked) > lookEvery {
 			s.parked, looked = slices.DeleteFunc(s.parked, s.letGo), time.Now()
 		}
-		b := s.frames.large.Get().(*Frame)
-		n, err := s.receive(s.fd, b.in, false)
+		n, err := s.receive(s.fd, false)
 		if err == nil {
-			s.park(s.received(b, s.fd, n))
+			s.park(s.received(s.fd, n))
 			continue
 		}
-		if s.frames.large.Put(b); err != unix.EAGAIN && !passing(err) {
+		if err != unix.EAGAIN && !passing(err) {
 			return err
 		}
 		pause := unix.NsecToTimespec(int64(min(time.Millisecond+time.Since(begin)/16, lookEvery)))
