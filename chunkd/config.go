@@ -66,6 +66,8 @@ type Config struct {
 
 	// Encrypt says which connections with mounts and other chunkservers are encrypted, beside those that they ask for.
 	Encrypt link.Encryption
+	// ZeroCopy passes large writes on to the next chunkserver without a copy.
+	ZeroCopy bool
 
 	// Addresses are announced beside the primary one, as host:port. Without them and without Advertise, the server
 	// announces all on which it listens.

@@ -137,7 +137,7 @@ func openServer(cfg Config) (_ *Server, lc link.Config, err error) {
 		Keys: cfg.Keys, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log,
 		Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom,
 	}
-	lc.Encrypt, lc.TLSOnly = cfg.Encrypt, s.tlsOnly.Load
+	lc.Encrypt, lc.TLSOnly, lc.ZeroCopy = cfg.Encrypt, s.tlsOnly.Load, cfg.ZeroCopy
 	for _, addr := range cfg.Masters { // before the disks, which may have news for them
 		s.agents = append(s.agents, &agent{s: s, addr: addr, link: lc, wake: make(chan struct{}, 1)})
 	}

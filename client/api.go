@@ -68,6 +68,8 @@ type Config struct {
 
 	// EncryptData encrypts all connections to chunkservers, also if they do not ask for it.
 	EncryptData bool
+	// ZeroCopy sends large writes to chunkservers without a copy, unless they are encrypted.
+	ZeroCopy bool
 
 	// Machine is what there is for this process. What follows from it is in package limits.
 	Machine Machine

@@ -247,7 +247,7 @@ func (c *Client) linkConfig(want wire.Role) link.Config {
 	if c.cfg.EncryptData {
 		cfg.Encrypt = link.EncryptAll
 	}
-	cfg.Router = c.routes
+	cfg.Router, cfg.ZeroCopy = c.routes, c.cfg.ZeroCopy
 	if c.identity != nil {
 		f := c.identity.accepted.Load()
 		cfg.Credential, cfg.Pin = &f.Key, f.Pin

@@ -90,6 +90,7 @@ type Chunkd struct {
 	AwaitDisks  bool     `toml:"await-disks" default:"false" help:"wait for a disk instead of exiting when none can be used; the systemd unit sets it"`
 	Lend        bool     `toml:"lend" default:"true" help:"let mounts on this host read the disks themselves: they get descriptors for reading"`
 	EncryptData string   `toml:"encrypt-data" default:"off" check:"off|remote|all" help:"encrypt chunk data for mounts and other chunkservers: on other hosts (remote), on this one too (all), or only for those that ask (off)"`
+	ZeroCopy    bool     `toml:"zero-copy" default:"false" help:"pass large writes on to the next chunkserver without a copy, unless they are encrypted; compare the processor time on your network"`
 	Host        string   `toml:"host" default:"" help:"name of this machine: copies of a chunk go to different hosts; empty: the advertised IP address"`
 	Rack        string   `toml:"rack" default:"" help:"rack of this machine, as in r7 or dc1|row2|r7; empty: as 'varve topology' says"`
 	Labels      string   `toml:"labels" default:"" help:"labels of this server for storage classes: words or letters A to Z, separated by commas"`
@@ -107,6 +108,7 @@ type Mount struct {
 	MaxDirty    Duration `toml:"max-dirty" default:"1s" check:"0,1ms..1h" help:"how long written data may wait, ten times as long in a stream that is erasure-coded; 0: 1s"`
 	Timeout     Duration `toml:"timeout" default:"0s" check:"0,10ms.." help:"give up an operation after this time with an error; 0: wait as long as it takes"`
 	EncryptData string   `toml:"encrypt-data" default:"off" check:"off|all" help:"encrypt chunk data on all connections (all), or only where the chunkserver or the credential asks for it (off)"`
+	ZeroCopy    bool     `toml:"zero-copy" default:"false" help:"send large writes without a copy, unless they are encrypted; compare the processor time on your network"`
 	Options     string   `toml:"options" default:"" help:"mount options, as with -o"`
 	Credential  string   `toml:"credential" default:"" help:"file of 'varve client add' to mount with, in place of the cluster key and the masters; empty: client.credential in the directory of cluster.key-file, if only that is there"`
 	State       string   `toml:"state" default:"/var/lib/varve/mount" help:"directory for what must survive a killed mount process; empty: changes of names wait for the master"`

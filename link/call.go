@@ -291,7 +291,7 @@ func (c *Conn) prepare(req wire.Message, data []byte, done func(*Reply)) (f fram
 		go done(&Reply{Err: c.deadErr()})
 		return frame{}, false
 	}
-	return frame{head: head, data: data, id: id}, true
+	return frame{head: head, data: data, id: id, stays: true}, true
 }
 
 // Notify sends a message that has no reply. It never blocks, and nobody learns

@@ -66,6 +66,9 @@ type Config struct {
 	// SmallPackets makes both sides send small packets only, for a path that loses large ones (Dial only).
 	// That takes several times the processor time.
 	SmallPackets bool
+	// ZeroCopy sends the large data of Start and Queue without a copy, unless it is encrypted. A connection that does so
+	// takes two more descriptors.
+	ZeroCopy bool
 	// Omit are features that this side does not offer. Tests play an earlier version with it.
 	Omit wire.Features
 	// HandshakeTimeout bounds the exchange of the keys' proofs; 0 is 5 s.

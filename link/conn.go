@@ -66,6 +66,9 @@ func newConn(nc net.Conn, rd *reader, cfg *Config, met *counters, h Handler) *Co
 		if raw, err := sc.SyscallConn(); err == nil {
 			c.raw, rd.socket = raw, newSocketReader(raw)
 			rd.src = rd.socket
+			if cfg.ZeroCopy {
+				c.out.splicer = new(splicer)
+			}
 		}
 	}
 	c.calls.pending = make(map[uint64]*call)
@@ -212,6 +215,7 @@ func (c *Conn) finish() {
 	for _, f := range c.out.drain() {
 		f.drop()
 	}
+	c.out.splicer.close()
 	c.calls.end(c.err)
 	if status.CodeOf(c.err) != status.Closed {
 		c.cfg.Log.Warn("connection lost", "peer", c.addr, "err", c.err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"syscall"
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/wire"
@@ -17,6 +18,7 @@ type frame struct {
 	release func() // when data has left or never will; may be nil
 	id      uint64 // of a call, for withdraw
 	reply   bool
+	stays   bool // data does not change until the reply
 	lazy    bool // not to be written by the sender
 }
 
@@ -55,6 +57,9 @@ type outbox struct {
 	batch []frame   // guarded by mu for withdraw; changed by the writer only
 	iov   [][]byte
 	now   nonblocking
+
+	splicer *splicer // nil: all data is copied
+	splices bool     // the batch goes through it
 
 	tls    *tunnel // nil: frames leave as they are
 	sealed []byte  // the records of a batch that its sender writes; iov has what is left of them
@@ -193,6 +198,7 @@ func (o *outbox) take() (bytes int) {
 	if o.head == len(o.queue) {
 		o.queue, o.head = o.queue[:0], 0
 	}
+	o.splices = o.tls == nil && o.splicer.suits(o.batch)
 	return bytes
 }
 
@@ -324,13 +330,17 @@ func (c *Conn) writeQueued() {
 
 	var n int
 	bytes, err := o.seal(bytes)
-	if err == nil {
+	switch {
+	case o.splices:
+		o.iov, n, err = o.splicer.write(c.raw, o.iov, false)
+	case err == nil:
 		n, err = c.writeNow(o.iov, bytes)
+		o.iov = advance(o.iov, n)
 	}
+	c.met.bytesOut.Add(n)
 	if err != nil {
 		c.fail(c.lost("write to", err))
 	} else if n < bytes {
-		o.iov = advance(o.iov, n)
 		o.mu.Lock()
 		o.handOver()
 		o.mu.Unlock()
@@ -338,7 +348,6 @@ func (c *Conn) writeQueued() {
 	}
 	c.met.direct.Inc()
 	c.met.framesOut.Add(frames)
-	c.met.bytesOut.Add(n)
 	if o.left() {
 		o.mu.Lock()
 		o.handOver()
@@ -400,7 +409,7 @@ func (c *Conn) writeLoop() {
 // writeOut writes all that is queued. The caller has the right to write.
 func (c *Conn) writeOut() {
 	for more := true; more; more = c.out.left() {
-		n, err := c.out.writeTo(c.nc)
+		n, err := c.out.writeTo(c.nc, c.raw)
 		if err != nil {
 			c.fail(c.lost("write to", err))
 		}
@@ -424,7 +433,7 @@ func (o *outbox) handedOver() bool {
 }
 
 // writeTo writes the rest of the batch, or the next one.
-func (o *outbox) writeTo(nc net.Conn) (int64, error) {
+func (o *outbox) writeTo(nc net.Conn, raw syscall.RawConn) (int64, error) {
 	if len(o.iov) == 0 {
 		o.mu.Lock()
 		bytes := o.take()
@@ -432,6 +441,10 @@ func (o *outbox) writeTo(nc net.Conn) (int64, error) {
 		if o.tls != nil {
 			return o.tls.writeAll(o.iov, bytes)
 		}
+	}
+	if o.splices {
+		_, n, err := o.splicer.write(raw, o.iov, true)
+		return int64(n), err
 	}
 	bufs := net.Buffers(o.iov)
 	return bufs.WriteTo(nc)

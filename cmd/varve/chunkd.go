@@ -82,7 +82,7 @@ func setUpChunkd(f *conf.File) (chunkd.Config, error) {
 		Backend: s.Backend, Limit: uint64(s.Limit), Share: s.Share, Scrub: time.Duration(s.Scrub), NoLending: !s.Lend,
 		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), DiskKind: s.DiskKind, StartWait: startWait,
 		SegmentSize: uint32(s.SegmentSize) &^ (1<<20 - 1), Host: s.Host, Name: machine, Rack: s.Rack, Rebalance: s.Rebalance,
-		Encrypt: encryption[s.EncryptData], State: s.State,
+		Encrypt: encryption[s.EncryptData], ZeroCopy: s.ZeroCopy, State: s.State,
 		SSD: s.SSD, SSDSize: uint64(s.SSDSize), SSDWrites: uint64(s.SSDWrites),
 		Addresses: s.Addresses, ClusterNetwork: prefixes(s.ClusterNetwork),
 	}

@@ -182,7 +182,7 @@ func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
 		MaxDirty: time.Duration(m.Mount.MaxDirty), Timeout: time.Duration(m.Mount.Timeout),
 		Intents: intentLog(state, m.Dir, m.Options), State: m.state, StateDir: state,
 		EncryptData: m.Mount.EncryptData == "all", Credential: m.Mount.Credential, CredentialText: m.credentialText,
-		PasswordMD5: m.PasswordMD5, Meta: m.Options.Meta,
+		PasswordMD5: m.PasswordMD5, Meta: m.Options.Meta, ZeroCopy: m.Mount.ZeroCopy,
 	}, err
 }
 
