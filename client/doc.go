@@ -68,6 +68,7 @@
 // # Locks
 //
 // Order: cachePager.mu and Client.shedding; the locks of names in package nameproto, which last for a call; mountLosses.mu.
+// Then the lock of a File's stream.
 // Then node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, nameproto.Mount.mu, smallFiles.mu, prefetcher.mu,
 // inactive.mu, Client.runMu and the locks of packages session, reader and servers, none of which is held while another of them is taken, but
 // for table.mu before activeSet.mu, prefetcher.mu and cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of

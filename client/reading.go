@@ -48,11 +48,11 @@ func (f *File) BeginRead(ctx context.Context, p []byte, off int64) (Reading, err
 	if err := f.enter(ctx, inode.R); err != nil {
 		return Reading{}, err
 	}
-	defer n.mu.Unlock()
 	f.wasRead()
 	size := int64(n.attr.Size)
 	if off < 0 || off >= size || len(p) == 0 {
 		n.leave(inode.R)
+		n.mu.Unlock()
 		return Reading{}, nil
 	}
 	n.file() // forgetCached looks for it
@@ -69,10 +69,13 @@ func (r *Reading) rest() []byte {
 	return r.p[r.bytes:max(min(int64(len(r.p)), int64(r.n.attr.Size)-r.off), int64(r.bytes))]
 }
 
-// plan begins to read the rest. n.mu is held.
+// plan begins to read the rest. n.mu is held before, and not after.
 func (r *Reading) plan() {
-	rest := r.rest()
-	r.read = r.f.c.reader.Plan(readFile{r.n}, &r.f.stream, rest, r.off+int64(r.bytes))
+	var facts reader.Facts
+	rest, off := r.rest(), r.off+int64(r.bytes)
+	facts.Gather(readFile{r.n}, off, len(rest))
+	r.n.mu.Unlock()
+	r.read = r.f.c.reader.PlanBy(&facts, readFile{r.n}, &r.f.stream, rest, off)
 	r.bytes += len(rest)
 }
 
@@ -160,7 +163,6 @@ func (r *Reading) end(ctx context.Context, err error) (int, error) {
 	r.n.mu.Lock()
 	for err == nil && !r.ends && len(r.rest()) > 0 {
 		r.plan()
-		r.n.mu.Unlock()
 		err = r.read.Do(ctx)
 		r.n.mu.Lock()
 	}

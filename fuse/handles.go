@@ -96,8 +96,15 @@ type handles struct {
 	saved    *memtable.Table[state.Handle]
 	mappable atomic.Int32 // how many are
 
-	mu    sync.RWMutex
-	slots []*handle // by the index of their fh
+	mu    sync.Mutex                               // of changes; each request reads the table
+	slots atomic.Pointer[[]atomic.Pointer[handle]] // by the index of their fh; replaced when it grows
+}
+
+func (t *handles) table() []atomic.Pointer[handle] {
+	if slots := t.slots.Load(); slots != nil {
+		return *slots
+	}
+	return nil
 }
 
 func (t *handles) add(h *handle) (fh uint64) {
@@ -110,10 +117,15 @@ func (t *handles) add(h *handle) (fh uint64) {
 func (t *handles) put(fh memtable.Key, h *handle) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for len(t.slots) <= fh.Index() {
-		t.slots = append(t.slots, nil)
+	if old := t.table(); len(old) <= fh.Index() {
+		slots := make([]atomic.Pointer[handle], 2*fh.Index()+1)
+		for i := range old {
+			slots[i].Store(old[i].Load())
+		}
+		t.slots.Store(&slots)
 	}
-	h.fh, t.slots[fh.Index()] = fh, h
+	h.fh = fh
+	t.table()[fh.Index()].Store(h)
 	if h.mappable() {
 		t.mappable.Add(1)
 	}
@@ -121,10 +133,10 @@ func (t *handles) put(fh memtable.Key, h *handle) {
 
 // get finds what fh names, nil when it names nothing.
 func (t *handles) get(fh uint64) *handle {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	if i := memtable.Key(fh).Index(); i < len(t.slots) && t.slots[i] != nil && uint64(t.slots[i].fh) == fh {
-		return t.slots[i]
+	if i, slots := memtable.Key(fh).Index(), t.table(); i < len(slots) {
+		if h := slots[i].Load(); h != nil && uint64(h.fh) == fh {
+			return h
+		}
 	}
 	return nil
 }
@@ -148,7 +160,7 @@ func (t *handles) dir(fh uint64) *handle {
 func (t *handles) remove(h *handle) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.slots[h.fh.Index()] = nil
+	t.table()[h.fh.Index()].Store(nil)
 	t.saved.Remove(h.fh)
 	if h.mappable() {
 		t.mappable.Add(-1)
@@ -160,11 +172,11 @@ func (t *handles) len() int { return t.saved.Len() }
 
 // all lists the handles that are open.
 func (t *handles) all() []*handle {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var hs []*handle
-	for _, h := range t.slots {
-		if h != nil {
+	for i := range t.table() {
+		if h := t.table()[i].Load(); h != nil {
 			hs = append(hs, h)
 		}
 	}

@@ -374,3 +374,12 @@ func (m *placeMap) take(i int, s *span, buf, dst []byte, off uint32) error {
 		}
 	}
 }
+
+// mayReadShort reports whether window could find the bytes at off of a chunk on a disk of this host.
+func (r *Reader) mayReadShort(loc *wire.ChunkLoc, off uint32) bool {
+	if r.cfg.NoShort || loc.Stripe != nil {
+		return false
+	}
+	v, _ := r.neighbour(loc.Replicas, off/windowSize*windowSize, nil)
+	return v != nil
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/internal/readahead"
+	"github.com/varvefs/varve/wire"
 )
 
 // Read is a read that is planned. It must be done.
@@ -21,6 +22,7 @@ type Read struct {
 	surveys []*survey
 	size    int64 // of the file
 	remote  *Remote
+	placed  *wire.ChunkLoc // of its only want; nil: not looked up yet
 }
 
 // want is one run of bytes to be fetched for a Read.
@@ -34,17 +36,58 @@ type want struct {
 	stream *Stream // not nil: it is read in sequence
 }
 
-// Plan copies to p what is unwritten of the bytes from off on, and plans how the others come there.
-// They all lie in the file. s is what has read it before. f is locked, and a use of capability R
-// must last until the Read is done.
-func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
-	n, size := int64(len(p)), int64(f.Size())
+// Facts are what a small read needs to know of its file, so that it can be planned without the file's lock.
+type Facts struct {
+	size    int64
+	settled bool // the bytes lie in one block, none of them is unwritten, and loc is that of their chunk
+	loc     wire.ChunkLoc
+}
+
+// Gather takes the facts for n bytes at off. f is locked.
+func (k *Facts) Gather(f File, off int64, n int) {
+	k.size, k.settled = int64(f.Size()), false
+	index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
+	if int(in%blockSize)+n <= blockSize && !f.Unsettled(index, in, in+uint32(n)) {
+		k.loc, k.settled = f.Placed(index)
+	}
+}
+
+// PlanBy is Plan for a file that is not locked. It takes that lock, within the stream's, only for unwritten bytes or to
+// make blocks.
+func (r *Reader) PlanBy(k *Facts, f File, s *Stream, p []byte, off int64) Read {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	rd, fetch := r.observe(f, s, len(p), off, k.size)
+	alone := !fetch.Whole && !fetch.Strided && fetch.Ahead.From >= fetch.Ahead.To && fetch.Done.From >= fetch.Done.To &&
+		fetch.Records == nil && fetch.Blocks == nil
+	if in := uint32(off % chunk.Size); alone && k.settled && !r.mayReadShort(&k.loc, in) {
+		b, _ := r.cache.get(f, uint64(off/blockSize), 0)
+		rd.wants, rd.placed = []want{{index: uint32(off / chunk.Size), off: in, dst: p, block: b}}, new(k.loc)
+		return rd
+	}
+	f.Lock()
+	defer f.Unlock()
+	rd.plan(&fetch, p, off)
+	return rd
+}
+
+// Plan copies to p what is unwritten of the bytes from off on, and plans how the others come there.
+// They all lie in the file. s is what has read it before, and is not used with PlanBy, too. f is locked, and a use of
+// capability R must last until the Read is done.
+func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rd, fetch := r.observe(f, s, len(p), off, int64(f.Size()))
+	rd.plan(&fetch, p, off)
+	return rd
+}
+
+// observe shows a read to the detector of its stream, which is locked.
+func (r *Reader) observe(f File, s *Stream, bytes int, off, size int64) (Read, readahead.Decision) {
 	if s.detector == nil {
 		s.detector = &readahead.Detector[Stream]{Owner: s}
 	}
-	d, now := s.detector, readahead.Conditions{}
+	d, n, now := s.detector, int64(bytes), readahead.Conditions{}
 	if !s.over {
 		d = d.Pick(off, n, (*Stream).release)
 		if s = d.Owner; d.Breaks(off, n, size) {
@@ -57,12 +100,16 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	if fetch.Reach > 0 {
 		s.ahead.Store(fetch.Reach > blockSize)
 	}
-	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
+	return Read{r: r, f: f, bytes: bytes, stream: s, size: size}, fetch
+}
+
+// plan follows observe. The file and the stream are locked.
+func (rd *Read) plan(fetch *readahead.Decision, p []byte, off int64) {
 	rd.readScattered(fetch.Blocks, fetch.Done)
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
 		m := min(len(p), int(chunk.Size-in))
-		for _, g := range f.Unwritten(index, in, p[:m]) {
+		for _, g := range rd.f.Unwritten(index, in, p[:m]) {
 			rd.fetch(index, g.Off, p[g.Off-in:][:g.Len], fetch.Whole, fetch.Strided)
 		}
 		p, off = p[m:], off+int64(m)
@@ -73,7 +120,6 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	} else if fetch.Records != nil {
 		rd.readRecords(fetch.Records)
 	}
-	return rd
 }
 
 // conditions returns what the read-ahead of a stream depends on now.

@@ -15,9 +15,10 @@
 //
 // # Locks
 //
-// File.Lock comes first, then Stream.mu, then one of scheduler.mu, remotes.mu, overdue.mu, starts.mu, sumsTables.mu,
-// lenders.mu and lender.mu, or the owner's in Config.Go. cache.mu is the last. lenders.mu comes before that of package
-// servers, and lender.mu before the owner's in Config.Go. None is held while waiting for anything.
+// With PlanBy, Stream.mu comes before File.Lock, and with Plan after it. Then comes one of
+// scheduler.mu, remotes.mu, overdue.mu, starts.mu, sumsTables.mu, lenders.mu and lender.mu, or the owner's in Config.Go.
+// cache.mu is the last. lenders.mu comes before that of package servers, and lender.mu before the owner's in Config.Go.
+// None is held while waiting for anything.
 package reader
 
 import (

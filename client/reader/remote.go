@@ -34,9 +34,7 @@ func (rd *Read) Remote() *Remote {
 		return nil
 	}
 	w := &rd.wants[0]
-	rd.f.Lock()
-	loc, ok := rd.f.Placed(w.index)
-	rd.f.Unlock()
+	loc, ok := rd.locate(w.index)
 	off, m, coded := w.off, uint32(len(w.dst)), ok && loc.Stripe != nil
 	if coded {
 		loc, off, ok = rd.r.directPart(&loc, off, m)
@@ -54,6 +52,16 @@ func (rd *Read) Remote() *Remote {
 	}
 	rd.remote = q
 	return q
+}
+
+// locate is File.Placed for the only want of rd.
+func (rd *Read) locate(index uint32) (wire.ChunkLoc, bool) {
+	if rd.placed != nil {
+		return *rd.placed, true
+	}
+	rd.f.Lock()
+	defer rd.f.Unlock()
+	return rd.f.Placed(index)
 }
 
 // Start queues the request, and returns the connection that is to be flushed, or nil. done is called once, perhaps before Start

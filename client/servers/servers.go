@@ -9,6 +9,7 @@ package servers
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -70,9 +71,9 @@ type Set struct {
 	Throttled atomic.Bool
 
 	mu      sync.Mutex
-	all     map[wire.Replica]*Server
-	reached map[chunk.Server]struct{} // at whatever address
-	save    func(chunk.Server)        // see Inherit; may be nil
+	all     atomic.Pointer[map[wire.Replica]*Server] // replaced under mu, never changed
+	reached map[chunk.Server]struct{}                // at whatever address
+	save    func(chunk.Server)                       // see Inherit; may be nil
 }
 
 // Server is one chunkserver at one address of its data port.
@@ -108,9 +109,10 @@ func New(cfg link.Config, most Conns) *Set {
 	s := &Set{
 		encrypt: cfg.Encrypt, most: most, health: health.New(cfg),
 		dialErrors: cfg.Metrics.GetOrCreateCounter("varve_client_chunkd_dial_errors_total"),
-		all:        make(map[wire.Replica]*Server), reached: make(map[chunk.Server]struct{}),
+		reached:    make(map[chunk.Server]struct{}),
 	}
 	s.cfg.Store(&cfg)
+	s.all.Store(&map[wire.Replica]*Server{})
 	return s
 }
 
@@ -159,7 +161,7 @@ func (s *Set) Redial(to wire.Replica, why error) {
 func (s *Set) DoubtAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, v := range s.all {
+	for _, v := range *s.all.Load() {
 		if v.connected() {
 			v.Doubt()
 		}
@@ -191,16 +193,20 @@ func (p *lane) abort(why error) {
 
 // Get returns the chunkserver that has a copy. No connection is made.
 func (s *Set) Get(r wire.Replica) *Server {
+	if v := (*s.all.Load())[r]; v != nil {
+		return v
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	v := s.all[r]
-	if v == nil {
-		share := func(most int) int { return max(1, min(most, most*wideServers/(len(s.all)+1))) }
-		v = &Server{set: s, id: r.Server, addr: r.Addr}
+	all := maps.Clone(*s.all.Load())
+	if all[r] == nil {
+		share := func(most int) int { return max(1, min(most, most*wideServers/(len(all)+1))) }
+		v := &Server{set: s, id: r.Server, addr: r.Addr}
 		v.reads, v.writes = make([]lane, 2*share(s.most.Reads)), make([]lane, share(s.most.Writes))
-		s.all[r] = v
+		all[r] = v
+		s.all.Store(&all)
 	}
-	return v
+	return all[r]
 }
 
 // Never says whether there are servers in a list and none of them was ever reached from here.
@@ -255,7 +261,7 @@ func (s *Set) Close() {
 
 // eachConn calls f with the last connection of each lane. mu is held.
 func (s *Set) eachConn(f func(*link.Conn)) {
-	for _, v := range s.all {
+	for _, v := range *s.all.Load() {
 		for _, lanes := range [][]lane{v.reads, v.writes} {
 			for i := range lanes {
 				if conn := lanes[i].conn.Load(); conn != nil {
