@@ -189,7 +189,8 @@ func (f *fileSystem) writeThrough(ctx *transport.Request, h *handle, in *gofuse.
 			f.notify.DropRefused(io, data, written)
 		}
 	}
-	f.endChange(ctx, h, isize.Change{Off: all.Off, End: all.Off + int64(written), At: at, Bypass: bypass || stale})
+	async := bypass && in.Flags&unix.O_APPEND == 0 // the kernel waits for an append
+	f.endChange(ctx, h, isize.Change{Off: all.Off, End: all.Off + int64(written), At: at, Bypass: bypass || stale, Async: async})
 	return written, code
 }
 

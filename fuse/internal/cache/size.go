@@ -218,6 +218,9 @@ func (o *Inode) BeginChange(bypass bool) {
 
 // EndChange precedes its answer.
 func (n *Invalidator) EndChange(ctx context.Context, o *Inode, c isize.Change) {
+	if c.Async {
+		defer n.outdateAttrs(o)
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	defer o.size.End()
@@ -229,6 +232,14 @@ func (n *Invalidator) EndChange(ctx context.Context, o *Inode, c isize.Change) {
 	defer o.mu.Lock()
 	if n.dropCached(ctx, o, Span{from, to}); grows {
 		o.drain(ctx, c.Thread)
+	}
+}
+
+// outdateAttrs makes the kernel forget the attributes that it has got since an asynchronous write was submitted.
+func (n *Invalidator) outdateAttrs(o *Inode) {
+	if begun, needed := o.recallAttrs(); needed {
+		n.Overtake(o.ino)
+		o.forgot(begun, false)
 	}
 }
 

@@ -7,6 +7,9 @@ type Change struct {
 	At       int64 // where they begin: an append goes to the true end
 	Size     int64 // of the file afterwards
 	Bypass   bool  // the kernel has not put them into its pages
+	// Async: it may be an asynchronous write. If that ended inside the kernel's size when it was submitted, the kernel
+	// holds no lock for it, and neither raises the size nor asks for attributes afterwards.
+	Async bool
 }
 
 // Begin precedes a Change, and End its answer.
@@ -44,8 +47,12 @@ func (s *State) Changed(c Change) (from, to int64, grows bool) {
 		if s.wroteBack || s.Clearing() { // the kernel has copied the bytes, and may clear them again
 			from, s.outgrown = min(from, s.settled()), s.Clearing()
 		}
+		least := min(c.End, c.Size)
+		if c.Async && c.End <= s.peak { // the file may have been truncated since it was submitted
+			least = 0
+		}
 		s.report(c.Size)
-		s.high, s.pending = max(s.high, c.End), update{least: min(c.End, c.Size)}
+		s.high, s.pending = max(s.high, c.End), update{least: least}
 	}
 	s.pending.thread, s.pending.size = c.Thread, max(s.pending.size, c.End) // a Revalidate may lower the size before that
 	s.floor, s.wroteBack = max(s.floor, min(c.End, s.settled())), false

@@ -298,7 +298,7 @@ func (w *world) serveWrite(t *thread, pos int64, appends, bypass bool) {
 		w.put(c.At, t.value())
 		w.known = w.file.size
 		t.step("mount: notes the change")
-		c.Size, c.Bypass = w.known, bypass || io.CarriedOut()
+		c.Size, c.Bypass, c.Async = w.known, bypass || io.CarriedOut(), bypass && !appends
 		w.mount.EndChange(ctx, w.inode, c)
 	})
 }

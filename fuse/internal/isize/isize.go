@@ -52,6 +52,7 @@ type State struct {
 
 	latest int64  // the size that was last reported to the kernel
 	gen    uint32 // counts those reports
+	peak   int64  // the largest of them
 
 	// Until a file is disturbed, all its changes go through the page cache, and the kernel needs no help.
 	disturbed bool
@@ -129,7 +130,7 @@ func (s *State) LockedBounds() (low, high int64) {
 }
 
 // InheritBounds takes the LockedBounds of an earlier process.
-func (s *State) InheritBounds(low, high int64) { s.floor, s.high = low, high }
+func (s *State) InheritBounds(low, high int64) { s.floor, s.high, s.peak = low, high, high }
 
 // Pass notes that the inode's lock has been free since the State was as before; unless that is sure, only for Passed.
 func (s *State) Pass(before *State, sure bool) {
@@ -170,6 +171,7 @@ func (s *State) settled() int64 { return max(s.low, s.pending.least) }
 // report notes that the file has had this size, and that the kernel may lower its own to it.
 func (s *State) report(size int64) {
 	s.gen++
+	s.peak = max(s.peak, size)
 	s.latest, s.low, s.pending.least = size, min(s.low, size), min(s.pending.least, size)
 	s.floor, s.passed = min(s.floor, size), min(s.passed, size)
 }

@@ -226,6 +226,21 @@ func (w *world) writeDirect(t *thread, off int64) {
 	w.endWrite(t, pos+1)
 }
 
+// writeAsync is fuse_direct_IO and fuse_aio_complete. Only a write that extends the file is waited for.
+func (w *world) writeAsync(t *thread, off int64) {
+	if w.lockInode(t); off >= w.kernel.size {
+		w.serveWrite(t, off, false, true)
+		w.endWrite(t, off+1)
+		return
+	}
+	w.kernel.owner, w.kernel.valid = nil, false
+	w.serveWrite(t, off, false, true)
+	t.step("completes the write")
+	valid := w.kernel.valid
+	w.bump()
+	w.kernel.valid, w.file.done = valid, w.file.size
+}
+
 // rollBack is fuse_direct_IO after EFAULT: it truncates to the size that it has read. The mount must know that size.
 func (w *world) rollBack(t *thread) {
 	w.lockInode(t)

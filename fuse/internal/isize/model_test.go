@@ -100,6 +100,8 @@ var (
 		w.sleep(20*time.Millisecond, nil)
 		w.endWrite(t, 0)
 	}}
+	// An asynchronous write, and SEEK_END when that is complete.
+	asyncThenSeek = &program{"asyncThenSeek", directWriter, func(w *world, t *thread) { w.writeAsync(t, 3); seekEnd.run(w, t) }}
 	// It removes another name of the file, in the mount's root.
 	unlink = &program{"unlink", noHandle, func(w *world, t *thread) {
 		w.kernel.rootBusy = true
@@ -315,6 +317,7 @@ func TestScenarios(t *testing.T) {
 		"OutdatedRead":       {from(trimmed, readInside, touch, otherAppend), 5000},
 		"OutgrownClearing":   {from(trimmed, readInside, seekEnd, appendDirect).on(oldNoProc), 3000},
 		"WriteInsideTheEnd":  {from(shortened, stat, pwrite, otherTruncate).on(oldNoProc), 3000},
+		"AsyncWrite":         {from(cold, asyncThenSeek, otherTruncate, stat, stat), 3000},
 		"HiddenRead":         {from(grown, read, appendCached).on(oldUser), 3000},
 		"HiddenStat":         {from(cached, stat, touch, mapped, otherAppend).on(hidden), 3000},
 		"HiddenHolder":       {from(shortened, copyUp, mapped).on(hidden), 100},
