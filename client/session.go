@@ -16,7 +16,7 @@ func (c *Client) sessionConfig() session.Config {
 	cfg := session.Config{
 		Masters: c.cfg.Masters, Host: c.cfg.Host, Mount: c.cfg.Mount, Path: c.cfg.Path, Timeout: c.cfg.Timeout,
 		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, Paths: masterPaths{c.servers.Health()}, LocksLost: c.locksLost,
-		Mode: c.cfg.Mode,
+		Mode: c.cfg.Mode, Lapsed: sessionOwner{c}.lapsed,
 		Rule: sessionOwner{c}.Rule, Opened: c.opened, State: c.state, Summarizer: sessionOwner{c}, InUse: sessionOwner{c}.inUse,
 	}
 	if c.identity != nil {
@@ -129,15 +129,33 @@ func (o sessionOwner) Ping() func(*link.Reply) {
 }
 
 // Woke has the kernel forget what it took for granted for a time: its own clock for this stands still
-// while the host sleeps. If the lease has run out, so does what the kernel believes by right.
-func (o sessionOwner) Woke(alive bool) {
+// while the host sleeps.
+func (o sessionOwner) Woke(bool) {
 	if t := o.c.notifier(); t != nil {
-		o.c.forgetAll(t, !alive)
+		o.c.forgetAll(t)
 	}
 }
 
-// forgetAll makes the kernel ask again for names and attributes; pages: and for the bytes of open files.
-func (c *Client) forgetAll(t Notifier, pages bool) {
+// lapsed has the kernel drop the pages of open files, which other mounts may change from now on. It shows them without
+// asking, whereas names and attributes expire by themselves.
+func (o sessionOwner) lapsed() {
+	t := o.c.notifier()
+	if t == nil {
+		return
+	}
+	for _, n := range o.c.table.allActive() {
+		n.mu.Lock()
+		paged := n.life.Opens() > 0 && n.data != nil && n.proto.Claim()&(inode.R|inode.W) != 0 && !n.ino.ReadOnly()
+		n.mu.Unlock()
+		// Reads in work may have to wait for the master.
+		if !paged || !o.c.spawn(func() { t.Data(n.ino); n.unpin() }) {
+			n.unpin()
+		}
+	}
+}
+
+// forgetAll makes the kernel ask again for names and attributes.
+func (c *Client) forgetAll(t Notifier) {
 	all := c.table.all()
 	for _, n := range all { // names lead to everything else
 		n.tellInherited(t)
@@ -153,15 +171,12 @@ func (c *Client) forgetAll(t Notifier, pages bool) {
 	}
 	for _, n := range all {
 		n.mu.Lock()
-		known, open := n.proto.Claim()&(inode.R|inode.W) != 0, n.life.Opens() > 0 && n.data != nil
+		known := n.proto.Claim()&(inode.R|inode.W) != 0
 		n.mu.Unlock()
 		if known {
 			t.Attr(n.ino)
 		}
-		// Reads in work may have to wait for the master.
-		if !known || !open || !pages || !c.spawn(func() { t.Data(n.ino); n.unpin() }) {
-			n.unpin()
-		}
+		n.unpin()
 	}
 }
 

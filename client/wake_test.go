@@ -23,6 +23,7 @@ func TestWake(t *testing.T) {
 		t.Fatalf("%+v, %v", n, err)
 	}
 	sessionOwner{a}.Woke(false)
+	sessionOwner{a}.lapsed()
 	eventually(t, "the kernel forgets names, attributes and bytes", func() bool {
 		return k.entries.Load() > 0 && k.attrs.Load() > 0 && k.data.Load() > 0
 	})

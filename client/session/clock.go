@@ -12,12 +12,19 @@ import (
 // A host may sleep, and its clock may be wrong. Neither may make it answer or stamp
 // anything as no awake host with the right time would.
 
-// watch notices that the host has slept: clocks by which others believe what they were promised for a
-// time may stand still meanwhile. slept is clock.Slept.
+// watch notices the end of the lease, and that the host has slept: clocks by which others believe what they were
+// promised for a time may stand still meanwhile. slept is clock.Slept.
 func (s *Session) watch(alarm *clock.Alarm, slept func() time.Duration) {
-	for last := slept(); ; {
+	for last, lapsed := slept(), time.Duration(0); ; {
 		// What was answered until now is good until the end of the present lease at most.
-		if alarm.Wait(max(time.Duration(s.core.Lease.Load()), clock.Boot()+time.Second)) != nil {
+		end := time.Duration(s.core.Lease.Load())
+		if now := clock.Boot(); end <= now {
+			if end != lapsed && s.cfg.Lapsed != nil {
+				s.cfg.Lapsed()
+			}
+			lapsed, end = end, now+s.idleLook()
+		}
+		if alarm.Wait(end) != nil {
 			return
 		}
 		if now := slept(); now-last > time.Millisecond {
@@ -26,6 +33,11 @@ func (s *Session) watch(alarm *clock.Alarm, slept func() time.Duration) {
 			s.woke()
 		}
 	}
+}
+
+// idleLook is how long watch may sleep without a lease: less than any lease that may begin meanwhile.
+func (s *Session) idleLook() time.Duration {
+	return min(max(s.Lease()/4, 50*time.Millisecond), time.Second)
 }
 
 // woke tells the Owner. If the lease has run out, the master has hung up: nobody waits until that shows.

@@ -50,6 +50,8 @@ type Config struct {
 	LocksLost func([]wire.HeldLock)
 	// Opened (may be nil) hears each SessionReply last of all, on the read goroutine.
 	Opened func(*wire.SessionReply)
+	// Lapsed (may be nil) hears that the lease has run out. It must not wait.
+	Lapsed func()
 	// InUse (may be nil) reports whether files are open or being written. Then a reconnect does not back off for long.
 	InUse func() bool
 
@@ -199,6 +201,7 @@ func (s *Session) Open(ctx context.Context) error {
 		return err
 	}
 	context.AfterFunc(s.ctx, func() { _ = alarm.Close() })
+	s.wg.Go(func() { s.watch(alarm, clock.Slept) }) // an inherited lease may end before a master answers
 	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
 		conn, addr, err := s.connect(ctx)
 		if err == nil {
@@ -208,7 +211,6 @@ func (s *Session) Open(ctx context.Context) error {
 				s.scoutFor(addr, nil)
 			}
 			s.wg.Go(func() { s.run(conn) })
-			s.wg.Go(func() { s.watch(alarm, clock.Slept) })
 			return nil
 		}
 		if hopeless(err) || ctx.Err() != nil {

@@ -64,9 +64,14 @@ func (k *keptFile) resident() bool {
 	defer f.Close()
 	memory, err := unix.Mmap(int(f.Fd()), 0, 1, unix.PROT_READ, unix.MAP_SHARED)
 	must(k, err)
+	defer func() { must(k, unix.Munmap(memory)) }()
+	return resident(memory)
+}
+
+// resident reports whether the first page of a mapping is cached.
+func resident(memory []byte) bool {
 	var cached [1]byte
 	_, _, _ = unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&memory[0])), 1, uintptr(unsafe.Pointer(&cached)))
-	must(k, unix.Munmap(memory))
 	return cached[0]&1 != 0
 }
 

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"runtime"
 	"testing"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -45,4 +46,22 @@ func TestRootDuringOutage(t *testing.T) {
 	c.StartMaster()
 	must(t, <-read)
 	unused.AwaitEnd()
+}
+
+// TestPagesEndWithTheLease: the kernel shows the pages of an open file without asking, and other mounts may change it.
+func TestPagesEndWithTheLease(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1, SessionLease: 2 * time.Second})
+	name := c.Mount(t) + "/file"
+	write(t, name, "text")
+	f := open(t, name, os.O_RDONLY)
+	must(t, f.Sync())
+	page, got := mapPage(t, f, 0, unix.PROT_READ), make([]byte, 4)
+	_, err := f.ReadAt(got, 0)
+	must(t, err)
+	c.StopMaster()
+	rig.Eventually(t, "the page is dropped", func() bool { return !resident(page) })
+	c.StartMaster()
+	if _, err = f.ReadAt(got, 0); err != nil || string(got) != "text" {
+		t.Errorf("the file has %q afterwards: %v", got, err)
+	}
 }
