@@ -27,7 +27,7 @@ func TestPagesAgree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]string{"ratios": s.ratios(), "failover": s.failover} {
+	for name, want := range map[string]string{"ratios": s.ratios(), "peers": s.peers, "failover": s.failover} {
 		if _, got, _, err := cutSection(read(t, readmeFile), name); got != want {
 			t.Error("the README's section", name, remedy, err)
 		}
@@ -55,6 +55,15 @@ MooseFS
 	"hdd": {`{"systems": [
 		{"rows": [{"name": "a", "value": 380, "total": {"seconds": 6.5}}, {"name": "b", "value": 2}, {"name": "c", "value": 4}]},
 		{"rows": [{"name": "a", "value": 10, "total": {"seconds": 25}}, {"name": "b", "value": 1}, {"name": "c", "value": 1000}]}]}`},
+	"peers": {`# Varve 1.0
+{"rows": [{"name": "a", "unit": "MB/s", "value": 300}, {"name": "b", "value": 8}, {"name": "c", "value": 5}]}
+# First 2.0
+{"rows": [{"name": "a", "value": 200}, {"name": "b", "value": 1}, {"name": "c", "value": 5}]}
+# Second is left out: its run has failed.
+# Third 3.1 with Store 4.2
+{"rows": [{"name": "c", "value": 20}, {"name": "b", "value": 8}, {"name": "a", "value": 100}]}
+# Fourth is left out: its program is not in PATH.
+`},
 	"failover": {`{"stall_ms": 3000, "back_ms": 3100, "sessions": 20}
 		{"stall_ms": 1000, "back_ms": 4000, "sessions": 20}
 		{"stall_ms": 2000, "back_ms": 2100, "sessions": 20}`, `{"stall_ms": 500, "back_ms": 1500, "sessions": 20}`},
@@ -63,7 +72,7 @@ MooseFS
 func sampleParts() (list []part) {
 	for _, p := range parts {
 		p.commands = []string{"suite"}
-		if p.compares {
+		if p.name != "failover" {
 			p.rows = []row{{"a", "headline", true}, {"b", "gain", false}, {"c", "loss <&>", false}}
 		}
 		list = append(list, p.with("--option"))
@@ -89,7 +98,7 @@ func TestGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := strings.Join([]string{page, s.ratios(), s.failover, chart(s.groups)}, "\n")
+	got := strings.Join([]string{page, s.ratios(), s.peers, s.failover, chart(s.groups)}, "\n")
 	if *rewrite {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
@@ -109,9 +118,21 @@ func TestHolesAreRefused(t *testing.T) {
 			}
 		}
 	}
-	for _, lost := range []string{"headline", "0.98", "make figures: hdd", "end of ssd"} {
+	for _, lost := range []string{"headline", "0.98", "0.25", "make figures: hdd", "end of ssd"} {
 		if _, err := summarize(strings.Replace(samplePage(t), lost, "", 1), sampleParts()); err == nil {
 			t.Errorf("a page without %q is accepted", lost)
+		}
+	}
+}
+
+func TestPeersNeedBothSides(t *testing.T) {
+	const rows = `{"rows": [{"name": "a", "value": 1}]}` + "\n"
+	for _, out := range []string{
+		"# Varve 1.0\n" + rows + "# First is left out.\n",
+		"# Varve is left out.\n# First 2.0\n" + rows + "# Second 3.0\n" + rows,
+	} {
+		if table, err := peersTable([]row{{key: "a"}}, []string{out}); err == nil {
+			t.Errorf("%q gives %q", out, table)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func run(names []string, args string) (failed error) {
 	for _, name := range names {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return fmt.Errorf("there is no part %q; there are ssd, programs, mounts, hdd and failover", name)
+			return fmt.Errorf("there is no part %q; there are ssd, programs, mounts, hdd, peers and failover", name)
 		}
 		chosen = append(chosen, parts[i])
 	}
@@ -123,8 +123,8 @@ func writeDerived() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", benchmarksFile, err)
 	}
-	return errors.Join(writeSection(readmeFile, "ratios", s.ratios()), writeSection(readmeFile, "failover", s.failover),
-		os.WriteFile(chartFile, []byte(chart(s.groups)), 0o644))
+	return errors.Join(writeSection(readmeFile, "ratios", s.ratios()), writeSection(readmeFile, "peers", s.peers),
+		writeSection(readmeFile, "failover", s.failover), os.WriteFile(chartFile, []byte(chart(s.groups)), 0o644))
 }
 
 func writeSection(file, name, text string) error {

@@ -1,6 +1,9 @@
 package main
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // part is a marked section of BENCHMARKS.md, and how it is measured.
 type part struct {
@@ -9,6 +12,7 @@ type part struct {
 	commands    []string // for the shell
 	rows        []row
 	table       func(rows []row, outputs []string) ([][]string, error) // from what the commands print
+	note        func(outputs []string) string                          // a paragraph below the table, or nil
 }
 
 type row struct {
@@ -30,6 +34,9 @@ var parts = []part{
 	}},
 	{name: "hdd", title: "Hard disks", compares: true, rows: hddRows, table: hddTable, commands: []string{
 		"bin/harddisks --json - --systems varve,moosefs --slow 4 \\\n  --rows " + keys(hddRows),
+	}},
+	{name: "peers", title: "Other systems", rows: peersRows, table: peersTable, note: peersNote, commands: []string{
+		"OPTIONS=noshortcircuit perf/peers.sh --json --size 512MiB --duration 1s --files 2000 --part data,names",
 	}},
 	{name: "failover", title: "Failover", rows: []row{{label: "busy"}, {label: "idle"}}, table: failoverTable,
 		commands: []string{takeover + " --in-use 3000", takeover + " --rest 150s"}},
@@ -56,6 +63,10 @@ var ssdRows = []row{
 	{"unlink", "remove files", false},
 	{"create, 8 threads", "create empty files, 8 threads", false},
 }
+
+var peersRows = only(ssdRows, "sequential write", "sequential read", "random 4 KiB reads, 1 thread",
+	"random 4 KiB reads, 16 threads", "4 KiB appends with fsync, 16 files", "create empty files", "stat, cold",
+	"write 4 KiB files", "read 4 KiB files, cold", "remove files")
 
 var programsRows = []row{
 	{"untar", "unpack a source tree", true},
@@ -111,6 +122,10 @@ var hddRows = []row{
 	{"untar", "unpack a source tree", true},
 	{"tar_back", "read a source tree", false},
 	{"read_beside_write", "random 4 KiB reads beside 4 writers", false},
+}
+
+func only(rows []row, labels ...string) []row {
+	return slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !slices.Contains(labels, r.label) })
 }
 
 func keys(rows []row) string {

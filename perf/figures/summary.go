@@ -11,8 +11,8 @@ import (
 
 // summary is what the README and the chart take from BENCHMARKS.md.
 type summary struct {
-	groups   []group
-	failover string // Markdown
+	groups          []group
+	peers, failover string // Markdown
 }
 
 // group has the chosen rows of one comparison.
@@ -22,13 +22,21 @@ type group struct {
 	ratios   []ratio
 }
 
-// ratio is Varve's speed divided by MooseFS's.
+// ratio is Varve's speed divided by another system's.
 type ratio struct {
 	label, text string
 	value       float64
 }
 
 func (r ratio) slower() bool { return r.value < 1 }
+
+// marked is its cell in the README.
+func (r ratio) marked() string {
+	if r.slower() {
+		return r.text + " (**slower**)"
+	}
+	return r.text
+}
 
 // cutSection splits a page around the text between two marks.
 func cutSection(page, name string) (before, text, after string, err error) {
@@ -50,15 +58,19 @@ func summarize(benchmarks string, parts []part) (s summary, err error) {
 		versions, _, _ := strings.Cut(text, "\n")
 		_, table, _ := strings.Cut(text, "\n\n")
 		table, _, _ = strings.Cut(table, "\n\n")
-		if !p.compares {
+		switch p.name {
+		case "peers":
+			s.peers, err = bestPeers(text)
+		case "failover":
 			s.failover = table + "\n\nMeasured with " + versions + "\n"
-			continue
+		default:
+			g := group{title: p.title, versions: versions}
+			g.ratios, err = choose(p.rows, table)
+			s.groups = append(s.groups, g)
 		}
-		ratios, err := choose(p.rows, table)
 		if err != nil {
 			return s, fmt.Errorf("%s: %w", p.title, err)
 		}
-		s.groups = append(s.groups, group{p.title, versions, ratios})
 	}
 	return s, nil
 }
@@ -93,10 +105,7 @@ func (s summary) ratios() string {
 	table, sources := [][]string{{"workload", "Varve's speed, as a multiple of MooseFS's"}}, ""
 	for _, g := range s.groups {
 		for _, r := range g.ratios {
-			if r.slower() {
-				r.text += " (**slower**)"
-			}
-			table = append(table, []string{g.title + ": " + r.label, r.text})
+			table = append(table, []string{g.title + ": " + r.label, r.marked()})
 		}
 		sources += "- " + g.title + ": " + g.versions + "\n"
 	}

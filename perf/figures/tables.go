@@ -13,13 +13,18 @@ import (
 	"github.com/varvefs/varve/perf"
 )
 
-// section is the text between a part's marks in BENCHMARKS.md: the stamp, the table and the commands, as paragraphs.
+// section is the text between a part's marks in BENCHMARKS.md: the stamp, the table, any note and the commands, as
+// paragraphs.
 func (p part) section(stamp string, outputs []string) (string, error) {
 	table, err := p.table(p.rows, outputs)
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s\n%s\n```sh\n%s\n```\n", stamp, perf.MarkdownTable(table), strings.Join(p.commands, "\n")), nil
+	text := perf.MarkdownTable(table)
+	if p.note != nil {
+		text += "\n" + p.note(outputs)
+	}
+	return fmt.Sprintf("%s\n%s\n```sh\n%s\n```\n", stamp, text, strings.Join(p.commands, "\n")), nil
 }
 
 // measured is a row in the JSON of any suite that compares.
