@@ -37,21 +37,34 @@ func (p profile) within(functions []string) (samples int, d time.Duration) {
 }
 
 // takeProfile profiles the daemon with an HTTP address for whole seconds.
-func takeProfile(ctx context.Context, addr string, d time.Duration) (profile, error) {
-	url := "http://" + addr + "/debug/pprof/profile?seconds=" + seconds(d)
+func takeProfile(ctx context.Context, addr string, d time.Duration) (p profile, err error) {
+	err = fetch(ctx, "http://"+addr+"/debug/pprof/profile?seconds="+seconds(d), func(r io.Reader) (err error) {
+		p, err = readProfile(r)
+		return err
+	})
+	return p, err
+}
+
+var errNoPage = errors.New("there is no such page")
+
+// fetch has read take a page of a daemon.
+func fetch(ctx context.Context, url string, read func(io.Reader) error) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	reply, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", url, reply.Status)
+	switch reply.StatusCode {
+	case http.StatusOK:
+		return read(reply.Body)
+	case http.StatusNotFound:
+		return fmt.Errorf("%s: %w", url, errNoPage)
 	}
-	return readProfile(reply.Body)
+	return fmt.Errorf("%s: %s", url, reply.Status)
 }
 
 // The fields of pprof's profile.proto that are read.

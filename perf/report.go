@@ -32,6 +32,12 @@ type Row struct {
 	Stages  []Stage `json:"stages,omitempty"`
 	work    float64 // operations or MB of one round
 
+	// What the Stages allow on a machine with enough cores, connections and disks.
+	OneFile    Bound      `json:"one_file,omitzero"`
+	OneMount   Bound      `json:"one_mount,omitzero"`
+	Locks      []LockSite `json:"locks,omitempty"`
+	MountLocks float64    `json:"mount_locks,omitempty"` // how often a call takes a lock that is one for the mount
+
 	FioSmallPages bool `json:"fio_small_pages,omitempty"` // in a round, fio's buffers were not seen in huge pages
 
 	Beside  []Beside `json:"beside,omitempty"`  // the same row in other directories

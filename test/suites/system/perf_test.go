@@ -23,7 +23,7 @@ func TestPerfStages(t *testing.T) {
 	if err == nil {
 		err = json.Unmarshal(out, &r)
 	}
-	if err != nil || len(r.Rows) != 6 || len(r.Rows[0].Stages) == 0 {
+	if err != nil || len(r.Rows) != 9 || len(r.Rows[0].Stages) == 0 {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for _, row := range r.Rows {

@@ -17,10 +17,11 @@ func stagesCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "stages --dir DIR",
-		Short: "the serial stages of mount and chunkserver with their ceilings, and small reads by the Go library",
+		Short: "the serial stages of kernel, mount and chunkserver with their ceilings, and small reads by the Go library",
 		Long: "Start a master, one chunkserver and a mount in DIR, and profile the last two under small reads and\n" +
-			"streams. For each stage that only one goroutine at a time can work in, print its processor time and the\n" +
-			"rate at which it would fill a core. The Go library makes the small reads, too, without the mount.",
+			"streams. For each stage that only one goroutine or thread at a time can work in, print its time and the\n" +
+			"rate at which it would be always busy, and then the stages that bound one file and a mount. The program of\n" +
+			"'make varve-locks' adds the locks. The Go library makes the small reads, too, without the mount.",
 		Args: cobra.NoArgs,
 	}
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory to work in; made when it does not exist (required)")
