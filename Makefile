@@ -366,15 +366,21 @@ bench-hdd: build
 	bin/harddisks --varve $(BIN) $(ARGS)
 
 # Renews the marked sections of BENCHMARKS.md, the README's tables and the chart; as root, on an idle machine. It needs
-# much memory, and room in /var/tmp. PARTS chooses among ssd, programs, mounts, hdd, peers and failover, and ARGS adds
-# options to their commands. peers installs CephFS and GlusterFS, and takes weed and juicefs from PATH. What an earlier
-# part has rewritten does not make the version dirty.
+# much memory, and room in /var/tmp. PARTS chooses among ssd, programs, mounts, hdd, peers, stages and failover, and
+# ARGS adds options to their commands. peers installs CephFS and GlusterFS, and takes weed and juicefs from PATH. What an
+# earlier part has rewritten does not make the version dirty.
 .PHONY: figures
+FIGURES = $(if $(filter file,$(origin PARTS)),ssd programs mounts hdd peers stages failover,$(PARTS))
 figures: export VERSION = $(shell packaging/version.sh :!BENCHMARKS.md :!README.md :!docs/figures.svg)
-figures: build
+figures: build $(if $(filter stages,$(FIGURES)),varve-locks)
 	@packaging/needs.sh fusermount3 ip nft fio git /usr/bin/python3 pgrep mkfs.xfs mfsmaster mfschunkserver mfsmount mfscli
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/ ./perf/figures ./perf/harddisks ./perf/programs ./perf/takeover
-	bin/figures --args '$(ARGS)' $(if $(filter file,$(origin PARTS)),ssd programs mounts hdd peers failover,$(PARTS))
+	bin/figures --args '$(ARGS)' $(FIGURES)
+
+# The program with a count and a hold time for each lock, which its 'perf stages' prints. It is only for measuring.
+.PHONY: varve-locks
+varve-locks:
+	$(GO) run -trimpath ./perf/locks/build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o bin/$@ ./cmd/varve
 
 # A mirror beside rsync between two clusters; as root. The script lists the settings for its sizes.
 .PHONY: bench-mirror

@@ -64,6 +64,15 @@ MooseFS
 {"rows": [{"name": "c", "value": 20}, {"name": "b", "value": 8}, {"name": "a", "value": 100}]}
 # Fourth is left out: its program is not in PATH.
 `},
+	"stages": {`{"rows": [
+		{"name": "a", "unit": "MB/s", "one_file": {"ceiling": 2500, "stage": "inode"}, "one_mount": {"ceiling": 90000, "stage": "table"},
+			"mount_locks": 12, "stages": [{"name": "inode", "one_for": "file", "ceiling": 2500},
+			{"name": "table", "one_for": "mount", "ceiling": 90000, "taken": 2}, {"name": "far", "ceiling": 30000}]},
+		{"name": "b", "unit": "IOPS", "one_file": {"ceiling": 512345, "stage": "node"}, "one_mount": {"ceiling": 1.2e6, "stage": "table"},
+			"mount_locks": 3, "stages": [{"name": "node", "one_for": "file", "ceiling": 512345, "taken": 3},
+			{"name": "table", "one_for": "mount", "ceiling": 1.2e6, "taken": 1}, {"name": "idle"}]},
+		{"name": "c", "unit": "IOPS", "one_file": {"ceiling": 9000, "stage": "loop"}, "one_mount": {"ceiling": 9000, "stage": "loop"},
+			"mount_locks": 0.01, "stages": [{"name": "loop", "one_for": "loop", "ceiling": 560}]}]}`},
 	"failover": {`{"stall_ms": 3000, "back_ms": 3100, "sessions": 20}
 		{"stall_ms": 1000, "back_ms": 4000, "sessions": 20}
 		{"stall_ms": 2000, "back_ms": 2100, "sessions": 20}`, `{"stall_ms": 500, "back_ms": 1500, "sessions": 20}`},

@@ -42,7 +42,7 @@ func run(names []string, args string) (failed error) {
 	for _, name := range names {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return fmt.Errorf("there is no part %q; there are ssd, programs, mounts, hdd, peers and failover", name)
+			return fmt.Errorf("there is no part %q; there are ssd, programs, mounts, hdd, peers, stages and failover", name)
 		}
 		chosen = append(chosen, parts[i])
 	}

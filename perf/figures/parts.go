@@ -12,7 +12,7 @@ type part struct {
 	commands    []string // for the shell
 	rows        []row
 	table       func(rows []row, outputs []string) ([][]string, error) // from what the commands print
-	note        func(outputs []string) string                          // a paragraph below the table, or nil
+	note        func(rows []row, outputs []string) string              // what stands below the table, or nil
 }
 
 type row struct {
@@ -37,6 +37,9 @@ var parts = []part{
 	}},
 	{name: "peers", title: "Other systems", rows: peersRows, table: peersTable, note: peersNote, commands: []string{
 		"OPTIONS=noshortcircuit perf/peers.sh --json --size 512MiB --duration 1s --files 2000 --part data,names",
+	}},
+	{name: "stages", title: "Serial stages", rows: stagesRows, table: boundsTable, note: stagesNote, commands: []string{
+		"bin/varve-locks perf stages --json --dir /var/tmp/varve-stages --duration 6s",
 	}},
 	{name: "failover", title: "Failover", rows: []row{{label: "busy"}, {label: "idle"}}, table: failoverTable,
 		commands: []string{takeover + " --in-use 3000", takeover + " --rest 150s"}},
@@ -67,6 +70,15 @@ var ssdRows = []row{
 var peersRows = only(ssdRows, "sequential write", "sequential read", "random 4 KiB reads, 1 thread",
 	"random 4 KiB reads, 16 threads", "4 KiB appends with fsync, 16 files", "create empty files", "stat, cold",
 	"write 4 KiB files", "read 4 KiB files, cold", "remove files")
+
+var stagesRows = []row{
+	{key: "seq write 1 MiB, fsync each 64", label: "write"},
+	{key: "seq write 1 MiB, O_RDWR, fsync each 64", label: "write, O_RDWR"},
+	{key: "seq read 1 MiB", label: "read"},
+	{key: "seq read 1 MiB, direct", label: "read, direct"},
+	{key: "rand read 4 KiB, 16 callers", label: "4 KiB reads"},
+	{key: "rand read 4 KiB, direct, 16 callers", label: "4 KiB reads, direct"},
+}
 
 var programsRows = []row{
 	{"untar", "unpack a source tree", true},

@@ -62,7 +62,7 @@ func peersTable(rows []row, outputs []string) ([][]string, error) {
 }
 
 // peersNote has the peers' versions, and a line for each that is left out.
-func peersNote(outputs []string) string {
+func peersNote(_ []row, outputs []string) string {
 	var versions []string
 	absent := ""
 	for _, s := range systemsIn(outputs[0])[1:] {

@@ -61,6 +61,7 @@ func summarize(benchmarks string, parts []part) (s summary, err error) {
 		switch p.name {
 		case "peers":
 			s.peers, err = bestPeers(text)
+		case "stages": // the README has nothing of it
 		case "failover":
 			s.failover = table + "\n\nMeasured with " + versions + "\n"
 		default:

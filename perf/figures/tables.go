@@ -22,7 +22,7 @@ func (p part) section(stamp string, outputs []string) (string, error) {
 	}
 	text := perf.MarkdownTable(table)
 	if p.note != nil {
-		text += "\n" + p.note(outputs)
+		text += "\n" + p.note(p.rows, outputs)
 	}
 	return fmt.Sprintf("%s\n%s\n```sh\n%s\n```\n", stamp, text, strings.Join(p.commands, "\n")), nil
 }
