@@ -224,7 +224,7 @@ func (f *CommitFile) apply(s *State, e *Entry, r *Result) status.Code {
 		return status.OK
 	}
 	if e.Session != 0 { // a recovery only completes what the Lease has begun
-		s.mounts.outages.noteChange(slot)
+		s.mounts.outages.note(inodeChange{slot: slot, written: true})
 	}
 	shrunk := f.Size < n.size
 	s.setSize(slot, f.Size)

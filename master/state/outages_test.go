@@ -98,7 +98,7 @@ func (h *history) step() {
 		}
 		k := h.rng.IntN(len(changes))
 		must(h.t, h.s, session, changes[k])
-		h.events = append(h.events, happening{session, ino, k == len(changes)-1})
+		h.events = append(h.events, happening{session, ino, k >= len(changes)-2})
 	}
 }
 
