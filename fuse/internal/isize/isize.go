@@ -78,7 +78,7 @@ type update struct {
 
 // Unknown is the State of an inode whose kernel may have any size.
 func Unknown() State {
-	return State{high: Max, access: unknown, latest: Max, suspect: Max, disturbed: true}
+	return State{high: Max, peak: Max, access: unknown, latest: Max, suspect: Max, disturbed: true}
 }
 
 // Suspect is a size by which a writer may go, though pages have bytes past it; or Max.
@@ -101,7 +101,7 @@ func (s *State) Open(a Attr, grew, shrank bool) {
 		s.low = 0
 	}
 	if shrank {
-		s.high = Max
+		s.high, s.peak = Max, Max
 	}
 	s.floor, s.ceiling, s.passed, s.passedCeiling = s.low, 0, 0, 0
 }
@@ -109,7 +109,7 @@ func (s *State) Open(a Attr, grew, shrank bool) {
 // Forget notes that the kernel may have missed an answer, or takes one that was not prepared.
 func (s *State) Forget() {
 	s.floor, s.low, s.high, s.access, s.pending, s.disturbed = 0, 0, Max, unknown, update{}, true
-	s.passed = 0
+	s.passed, s.peak = 0, Max
 }
 
 // Disturb notes that another mount may change the file, or that pages are dropped.

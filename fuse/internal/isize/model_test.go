@@ -218,7 +218,7 @@ func (s scenario) allowed(stall bool) (all fault) {
 		shrinks   = s.kernel > s.file || s.has(otherTruncate, truncate)
 		resized   = s.kernel != s.file || s.has(otherTruncate, otherAppend)
 		writes    = s.has(appendCached, pwrite)
-		extends   = writes || s.has(appendDirect, pwriteDirect)
+		extends   = writes || s.has(appendDirect, pwriteDirect, asyncThenSeek)
 		grows     = s.kernel < s.file || extends || s.has(otherAppend)
 		lockless  = s.host.noCalls && resized && stall // the mount may have to change the size beside the lock's holder
 		untracked = s.host.noCallers || s.host.noProc
@@ -319,7 +319,8 @@ func TestScenarios(t *testing.T) {
 		"WriteInsideTheEnd":  {from(shortened, stat, pwrite, otherTruncate).on(oldNoProc), 3000},
 		"AsyncWrite":         {from(cold, asyncThenSeek, otherTruncate, stat, stat), 3000},
 		"HiddenRead":         {from(grown, read, appendCached).on(oldUser), 3000},
-		"HiddenStat":         {from(cached, stat, touch, mapped, otherAppend).on(hidden), 3000},
+		"HiddenStat":         {from(grown, stat, pwrite, mapped).on(oldUser), 3000},
+		"AsyncBounds":        {from(cold, asyncThenSeek, otherTruncate, mapped, stat), 3000},
 		"HiddenHolder":       {from(shortened, copyUp, mapped).on(hidden), 100},
 		"ClearingBehindRead": {from(shortened, readInside, seekEnd), 3000},
 	} {
