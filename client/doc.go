@@ -16,7 +16,8 @@
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go lossreport.go lostnames.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
-//	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go splitwrite.go epoch.go
+//	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go readback.go
+//	                  splitwrite.go epoch.go
 //	chunkservers      health.go routes.go
 //	fsync and close   syncorders.go syncmany.go mountloss.go deliver.go receive.go shutdown.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go

@@ -57,7 +57,7 @@
 //	the log      log.go frame.go batch.go gather.go
 //	on an SSD    walwrite.go walattach.go walreplay.go walformat.go
 //	segments     segs.go chunklist.go pool.go free.go spare.go containers.go room.go
-//	the index    index.go directory.go extent.go packed.go cache.go load.go rebuild.go slab.go bitset.go
+//	the index    index.go directory.go filter.go extent.go packed.go cache.go load.go rebuild.go slab.go bitset.go
 //	checkpoints  checkpoint.go snapshot.go rows.go
 //	recovery     recover.go start.go restore.go replay.go walk.go spill.go
 //	clones       clone.go share.go reshare.go rehouse.go kin.go
