@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"runtime"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/varvefs/varve/engine"
@@ -81,12 +81,15 @@ func (w *stageWork) readCached(ctx context.Context) (Row, error) {
 // readMissing returns a random read of 4 KiB that misses the page cache: it reads each block once, and then drops all.
 func (w *stageWork) readMissing() fileOp {
 	blocks := rand.Perm(int(w.Size / 4096))
-	var next atomic.Int64
+	var mu sync.Mutex // no caller may go on while the pages are dropped
+	next := 0
 	return func(f *os.File, b []byte, _ int64) (err error) {
-		i := (next.Add(1) - 1) % int64(len(blocks))
-		if i == 0 {
+		mu.Lock()
+		i := next % len(blocks)
+		if next++; i == 0 {
 			err = dropPages(f)
 		}
+		mu.Unlock()
 		return errors.Join(err, readAt(f, b, int64(blocks[i])*4096))
 	}
 }

@@ -28,7 +28,7 @@ var knownLocks = []knownLock{
 	{"budget.mu", perMount, "client", "(*budget) (*fileMemory)"},
 	{"table.mu", perMount, "client", "(*table)"},
 	{"Client.runMu", perMount, "client", "(*Client).spawn"},
-	{"Stream.mu", perFile, "client/reader", "(*Reader).Plan (*Reader).PlanBy (*Stream)"},
+	{"Stream.mu of an open file", perFile, "client/reader", "(*Reader).Plan (*Reader).PlanBy (*Stream)"},
 	{"cache.mu", perMount, "client/reader", "(*cache)"},
 	{"remotes.mu", perMount, "client/reader", "(*remotes) (*Reader).giveUpRemotes"},
 	{"scheduler.mu", perMount, "client/reader", "(*scheduler)"},

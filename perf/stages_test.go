@@ -3,6 +3,8 @@ package perf
 import (
 	"bytes"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -76,6 +78,15 @@ func TestLockStages(t *testing.T) {
 	if !slices.Equal(row.Stages, want) || row.MountLocks != 4 ||
 		row.OneFile != (Bound{500e3, "mount: node.mu"}) || row.OneMount != (Bound{4e6, unknown}) {
 		t.Errorf("%+v", row)
+	}
+}
+
+// TestWithoutLocks: a daemon of the ordinary program has no page of locks, which is no error.
+func TestWithoutLocks(t *testing.T) {
+	daemon := httptest.NewServer(http.NotFoundHandler())
+	defer daemon.Close()
+	if sites, err := takeLocks(t.Context(), daemon.Listener.Addr().String()); sites != nil || err != nil {
+		t.Error(sites, err)
 	}
 }
 
