@@ -51,7 +51,7 @@ func stagesNote(rows []row, outputs []string) string {
 		head = append(head, r.label)
 		for _, s := range m.Stages {
 			matters := s.Ceiling > 0 && s.Ceiling < carried[m.Unit] || s.Name == m.OneFile.Stage || s.Name == m.OneMount.Stage
-			if matters && !slices.ContainsFunc(shown, named(s.Name)) {
+			if matters && s.OneFor != "request" && !slices.ContainsFunc(shown, named(s.Name)) {
 				shown = append(shown, s)
 			}
 		}
