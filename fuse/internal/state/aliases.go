@@ -28,9 +28,27 @@ type alias struct {
 
 type aliasRecord struct {
 	ino     inode.Ino
-	lookups uint64 // the kernel's count, which FORGETs bring down
+	lookups uint64 // the kernel's count, which FORGETs bring down, below the bits of a Move
 	parent  inode.Ino
 	name    memtable.Key
+}
+
+// What a successor learns of a Move. One of 0.6.0 takes these bits for references, and only keeps the record too long.
+const (
+	moveBit    = 1 << 62
+	offeredBit = 1 << 61
+	moveBits   = moveBit | offeredBit
+)
+
+// setMove also notes m in the record. mu is held.
+func (a *alias) setMove(m *Move) {
+	var bits uint64
+	if m != nil {
+		if bits = moveBit; m.Offered.Dir != 0 {
+			bits |= offeredBit
+		}
+	}
+	a.move, a.lookups = m, a.lookups&^moveBits|bits
 }
 
 // LoadAliases returns the table that s keeps. Call it once.
@@ -43,6 +61,12 @@ func (s *Store) LoadAliases() *Aliases {
 			a.at = EntryName{r.parent, string(s.text(r.name))}
 			t.byName[a.at] = r.ino
 		}
+		switch r.lookups & moveBits {
+		case moveBits:
+			a.move = &Move{Offered: a.at, Inherited: true}
+		case moveBit:
+			a.move = &Move{Inherited: true}
+		}
 	}
 	return t
 }
@@ -51,6 +75,9 @@ func (s *Store) LoadAliases() *Aliases {
 type Move struct {
 	From    []EntryName // the last of those names
 	Offered EntryName   // where the kernel was last given the directory; zero: it has had a stand-in since
+
+	// Inherited: an earlier worker has given that answer, so any call may be in its second attempt. From is unknown.
+	Inherited bool
 }
 
 // moveNames is how many old names a Move has at most.
@@ -65,7 +92,7 @@ func (a *alias) doubt(offered EntryName) {
 	if a.at != offered && !slices.Contains(from, a.at) {
 		from = slices.Concat(from[max(len(from)+1-moveNames, 0):], []EntryName{a.at})
 	}
-	a.move = &Move{From: from, Offered: offered}
+	a.setMove(&Move{From: from, Offered: offered})
 }
 
 // Answered counts an entry of a directory that the kernel is given. at is zero for one without a name.
@@ -115,7 +142,7 @@ func (t *Aliases) Forget(ino inode.Ino, lookups uint64) {
 	if a == nil {
 		return
 	}
-	if a.lookups -= min(lookups, a.lookups); a.lookups == 0 {
+	if a.lookups -= min(lookups, a.lookups&^moveBits); a.lookups&^moveBits == 0 {
 		t.place(ino, a, EntryName{})
 		t.store.aliases.Remove(a.key)
 		delete(t.dirs, ino)
@@ -152,7 +179,7 @@ func (t *Aliases) Arrived(ino inode.Ino, m *Move) bool {
 	defer t.mu.Unlock()
 	a := t.dirs[ino]
 	if a != nil && a.move == m {
-		a.move = nil
+		a.setMove(nil)
 	}
 	return a == nil || a.move == nil
 }

@@ -45,3 +45,30 @@ func TestMoveEndsWhenSeen(t *testing.T) {
 		t.Error("the move does not end")
 	}
 }
+
+// TestMoveOutlastsTheWorker: a successor knows that the kernel may have failed to move a dentry.
+func TestMoveOutlastsTheWorker(t *testing.T) {
+	table := open(t, nil).LoadAliases()
+	todo, running := EntryName{2, "job"}, EntryName{3, "job"}
+	reloaded := func() *Move {
+		table = table.store.LoadAliases()
+		return table.Moved(9, running)
+	}
+	table.Answered(9, todo)
+	table.Offer(9, running)
+	if m := reloaded(); m == nil || m.Offered != running || !m.Inherited {
+		t.Errorf("after an offer: %+v", m)
+	}
+	table.NewStandIn(9)
+	if m := reloaded(); m == nil || m.Offered == running {
+		t.Errorf("after a stand-in: %+v", m)
+	}
+	table.Arrived(9, table.Offer(9, running))
+	if m := reloaded(); m != nil {
+		t.Errorf("after the arrival: %+v", m)
+	}
+	table.Offer(9, todo)
+	if table.Forget(9, 4); table.store.aliases.Len() > 0 {
+		t.Error("a directory in doubt is never forgotten")
+	}
+}
