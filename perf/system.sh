@@ -95,8 +95,7 @@ up)
   enter "$@"
   start >>"$dir.log" 2>&1
   # The first write of some systems waits until their servers are ready, or have made room. No row is to pay for that.
-  # That of SeaweedFS sometimes fails meanwhile.
-  await dd if=/dev/urandom of="$dir/first" bs=1M count=8 conv=fsync status=none
+  dd if=/dev/urandom of="$dir/first" bs=1M count=8 conv=fsync status=none
   rm "$dir/first"
   "${@:4}"
   ;;
