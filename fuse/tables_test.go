@@ -72,7 +72,7 @@ func TestHandles(t *testing.T) {
 	if tab.remove(a); tab.add(new(handle)) == fa || tab.get(fa) != nil {
 		t.Error("a removed handle is still there")
 	}
-	if tab.len() != 2 || len(tab.all()) != 2 || len(tab.table()) > 3 {
+	if tab.len() != 2 || len(tab.all()) != 2 || len(tab.table()) != 3 || tab.table()[2].Load() != nil {
 		t.Errorf("%d handles in %d slots instead of 2", tab.len(), len(tab.table()))
 	}
 }
