@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// Filling the kernel's page cache is over half of what a write costs under the file's lock. It pays only if this host
+// The kernel fills its page cache under the file's lock, which bounds the rate of one file. That pays only if this host
 // reads the bytes again. So the mount counts how often programs open a file for reading that was last written here.
 
 // The score rises by two for a file that is read back, and falls by one for each that is written.
