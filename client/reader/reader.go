@@ -16,7 +16,7 @@
 // # Locks
 //
 // With PlanBy, Stream.mu comes before File.Lock, and with Plan after it. Then comes one of
-// scheduler.mu, remotes.mu, overdue.mu, starts.mu, sumsTables.mu, lenders.mu and lender.mu, or the owner's in Config.Go.
+// scheduler.mu, remoteShard.mu, overdue.mu, starts.mu, sumsTables.mu, lenders.mu and lender.mu, or the owner's in Config.Go.
 // cache.mu is the last. lenders.mu comes before that of package servers, and lender.mu before the owner's in Config.Go.
 // None is held while waiting for anything.
 package reader
@@ -33,7 +33,6 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/internal/readahead"
-	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/net/health"
@@ -139,7 +138,7 @@ func New(ctx context.Context, cfg Config) *Reader {
 		lenders: lenders{m: make(map[wire.Replica]*lender)},
 	}
 	r.disks = scheduler{start: r.startRun, drop: r.dropRun, now: r.now, disks: make(map[diskID]*diskQueue)}
-	r.remotes.list.Of = func(q *Remote) *lru.Links[Remote] { return &q.Links }
+	r.remotes.init()
 	gauge := func(name string, f func() int64) {
 		cfg.Metrics.GetOrCreateGauge("varve_client_"+name, func() float64 { return float64(f()) })
 	}

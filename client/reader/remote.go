@@ -2,8 +2,12 @@ package reader
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/cpu"
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/lru"
@@ -22,8 +26,9 @@ type Remote struct {
 	dst   []byte
 	done  func(there bool) // nil: Start was not called
 	late  bool             // it was given up for its time
+	shard *remoteShard
 
-	// Guarded by remotes.mu.
+	// Guarded by shard.mu.
 	lru.Links[Remote]
 	began, due int64 // monotonic; due is 0 when it is not in the list
 }
@@ -78,7 +83,7 @@ func (q *Remote) Start(done func(there bool)) caller.Flusher {
 
 // answered takes an answer on the connection's read goroutine.
 func (q *Remote) answered(a answer) {
-	first := q.r.remotes.remove(q)
+	first := q.shard.remove(q)
 	if !first || a.err != nil {
 		q.answers <- a
 		if first {
@@ -125,24 +130,43 @@ const lookEvery = hedgeMin / 3
 
 // remotes are the Remotes that were started and have no answer. They share a timer: to set one wakes a thread.
 type remotes struct {
-	mu      sync.Mutex
-	list    lru.List[Remote]
-	looking bool
+	looking atomic.Bool // the timer is set
+	shards  [remoteShards]remoteShard
+}
+
+const remoteShards = 32
+
+// remoteShard has some of them under a lock of its own, so that reads on different processors seldom share one.
+type remoteShard struct {
+	mu   sync.Mutex
+	list lru.List[Remote]
+	_    cpu.CacheLinePad
+}
+
+func (s *remotes) init() {
+	for i := range s.shards {
+		s.shards[i].list.Of = func(q *Remote) *lru.Links[Remote] { return &q.Links }
+	}
 }
 
 func (s *remotes) add(q *Remote, now int64, patience time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	q.shard = &s.shards[rand.N(remoteShards)]
+	q.shard.mu.Lock()
 	q.began, q.due = now, now+int64(patience)
-	s.list.Front(q)
-	if !s.looking {
-		s.looking = true
-		time.AfterFunc(lookEvery, q.r.giveUpRemotes)
+	q.shard.list.Front(q)
+	q.shard.mu.Unlock()
+	s.watch(q.r)
+}
+
+// watch sets the timer, unless it is set.
+func (s *remotes) watch(r *Reader) {
+	if !s.looking.Load() && !s.looking.Swap(true) {
+		time.AfterFunc(lookEvery, r.giveUpRemotes)
 	}
 }
 
 // remove takes a request out; false: it is out already.
-func (s *remotes) remove(q *Remote) bool {
+func (s *remoteShard) remove(q *Remote) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if q.due == 0 {
@@ -153,11 +177,10 @@ func (s *remotes) remove(q *Remote) bool {
 	return true
 }
 
-// giveUpRemotes hands the requests that take too long back to their owners.
-func (r *Reader) giveUpRemotes() {
-	s, now := &r.remotes, r.now()
-	var late []*Remote
+// takeLate takes out the requests that are due, and reports whether others are left.
+func (s *remoteShard) takeLate(now int64) (late []*Remote, others bool) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	var next *Remote
 	for q := s.list.Oldest; q != nil; q = next {
 		if next = q.Newer; q.due <= now {
@@ -166,11 +189,20 @@ func (r *Reader) giveUpRemotes() {
 			late = append(late, q)
 		}
 	}
-	if s.looking = s.list.Oldest != nil; s.looking {
-		time.AfterFunc(lookEvery, r.giveUpRemotes)
-	}
-	s.mu.Unlock()
-	for _, q := range late {
-		q.done(false)
+	return late, s.list.Oldest != nil
+}
+
+// giveUpRemotes hands the requests that take too long back to their owners.
+func (r *Reader) giveUpRemotes() {
+	s, now := &r.remotes, r.now()
+	s.looking.Store(false)
+	for i := range s.shards {
+		late, others := s.shards[i].takeLate(now)
+		if others {
+			s.watch(r)
+		}
+		for _, q := range late {
+			q.done(false)
+		}
 	}
 }

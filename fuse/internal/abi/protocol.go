@@ -118,3 +118,10 @@ const MaxRequest = 1 << 20
 
 // FSType is the file system's type in /proc/mounts.
 const FSType = "fuse.varve"
+
+// Shards is the number of parts of a table of requests in work. Each has its own lock, so that requests on different
+// processors seldom share one.
+const Shards = 64
+
+// ShardOf returns the shard of a request. The kernel numbers requests in steps of two.
+func ShardOf(unique uint64) int { return int(unique / 2 % Shards) }

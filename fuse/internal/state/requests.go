@@ -56,32 +56,37 @@ func Changes(opcode uint32) bool {
 // Requests are all such places.
 type Requests struct {
 	table *memtable.Table[Request]
+}
+
+// Places are the empty places of one loop.
+type Places struct {
+	Of *Requests
 
 	mu   sync.Mutex
 	free []*Request
 }
 
 // Take returns an empty place.
-func (t *Requests) Take() (r *Request) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if n := len(t.free); n > 0 {
-		r, t.free = t.free[n-1], t.free[:n-1]
+func (p *Places) Take() (r *Request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := len(p.free); n > 0 {
+		r, p.free = p.free[n-1], p.free[:n-1]
 	} else {
-		_, r = t.table.Add(Request{})
+		_, r = p.Of.table.Add(Request{})
 	}
 	return r
 }
 
 // Put takes a place back whose request is answered.
-func (t *Requests) Put(r *Request) {
+func (p *Places) Put(r *Request) {
 	r.Header().Unique = 0
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.free = append(t.free, r)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.free = append(p.free, r)
 }
 
-// Inherit returns the requests of earlier processes that may want an answer, the oldest first. It must precede Take.
+// Inherit returns the requests of earlier processes that may want an answer, the oldest first. It must precede Places.Take.
 func (t *Requests) Inherit() (list []*Request) {
 	for key, r := range t.table.All() {
 		switch h := r.Header(); {

@@ -37,7 +37,7 @@ func example(t testing.TB) (*os.File, uint64) {
 	s := open(t, file)
 	s.Handles.Add(Handle{Ino: 5})
 	s.LateWrites.Add(LateWrites{Ino: 5})
-	*s.Requests.Take().Header() = gofuse.InHeader{Unique: 2, Opcode: abi.OpRead}
+	*(&Places{Of: &s.Requests}).Take().Header() = gofuse.InHeader{Unique: 2, Opcode: abi.OpRead}
 	o := LockOwners{Store: s, Ino: 5}
 	for id := range uint64(2) {
 		o.Own(t.Context(), Owner{ID: id}, 7)

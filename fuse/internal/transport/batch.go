@@ -242,7 +242,7 @@ func (r *Conn) sent(b *Frame) {
 		r.calls.order.answered(b.unique)
 	}
 	if b.saved != nil {
-		r.store.Requests.Put(b.saved)
+		b.places.Put(b.saved)
 		b.saved = nil
 		r.inWork.Add(-1)
 	}

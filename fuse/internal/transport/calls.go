@@ -2,13 +2,12 @@ package transport
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/cpu"
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
@@ -52,18 +51,44 @@ type Calls struct {
 	leader leader // of the first loop
 	order  writeOrder
 
-	some atomic.Bool // whether m or hots has any, for those who would only look
 	// answer tells the kernel of a request that its caller was interrupted.
 	answer func(request uint64, code gofuse.Status)
 	fate   func(thread uint32) proc.Fate
 
-	mu      sync.Mutex
-	m       map[uint64]*Request // by number
-	hots    map[uint64]bool     // whether a request was interrupted that go-fuse knows nothing of
-	looking bool                // the next look is due
-	ended   bool                // the mount is no more
-	left    int                 // whose handlers go on for nobody
-	moved   chan struct{}       // closed when one of those returns; nil: nobody waits for it
+	looking atomic.Bool  // the next look is due
+	left    atomic.Int32 // requests whose handlers go on for nobody
+	shards  [abi.Shards]callShard
+}
+
+// callShard has the requests of one abi.ShardOf.
+type callShard struct {
+	some atomic.Bool // whether m or hots has any, for those who would only look
+
+	mu    sync.Mutex
+	m     map[uint64]*Request // by number
+	hots  map[uint64]bool     // whether a request was interrupted that go-fuse knows nothing of
+	ended bool                // the mount is no more
+
+	_ cpu.CacheLinePad
+}
+
+// lock locks the shard of a request.
+func (w *Calls) lock(unique uint64) *callShard {
+	s := &w.shards[abi.ShardOf(unique)]
+	s.mu.Lock()
+	return s
+}
+
+// each calls visit for each request that waits, with its shard locked.
+func (w *Calls) each(visit func(*Request)) {
+	for i := range w.shards {
+		s := &w.shards[i]
+		s.mu.Lock()
+		for _, r := range s.m {
+			visit(r)
+		}
+		s.mu.Unlock()
+	}
 }
 
 // Request is the context of one request, and the Caller that the client knows. Its context ends with
@@ -83,10 +108,10 @@ type Request struct {
 	verdict atomic.Int32 // given once: last, or the look that finds the program killed
 	direct  atomic.Bool  // see WritesDirectly
 
-	// Guarded by waits.mu.
-	waiting     bool // in waits.m
+	// Guarded by callShard.mu.
+	waiting     bool // it was put into callShard.m
 	interrupted bool
-	left        bool          // the kernel has an answer
+	left        chan struct{} // not nil: the kernel has an answer; closed when the handler has returned
 	rounds      int           // of looks, since it waits or was interrupted
 	exits       int           // looks that found the program ending
 	done        chan struct{} // nil: nobody has asked
@@ -111,10 +136,9 @@ func (w *Calls) AwaitBegun(request uint64) { w.leader.awaitBegun(request) }
 
 // Begin makes known that the request waits.
 func (r *Request) Begin() {
-	w := r.calls
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.add(r)
+	s := r.calls.lock(r.Unique)
+	defer s.mu.Unlock()
+	r.calls.add(s, r)
 }
 
 // WritesDirectly marks a WRITE whose bytes are not in the page cache, and so may be given up with their program.
@@ -148,13 +172,12 @@ func (r *Request) Over() <-chan struct{} { return r.Context.Done() }
 
 // Done is context.Context's.
 func (r *Request) Done() <-chan struct{} {
-	w := r.calls
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.add(r)
+	s := r.calls.lock(r.Unique)
+	defer s.mu.Unlock()
+	r.calls.add(s, r)
 	if r.done == nil {
 		r.done = make(chan struct{})
-		if w.ended || r.verdict.Load() == unheard {
+		if s.ended || r.verdict.Load() == unheard {
 			close(r.done)
 		}
 	}
@@ -190,22 +213,22 @@ func (r Steady) Done() <-chan struct{} { return r.Request.Context.Done() }
 // Err is context.Context's.
 func (r Steady) Err() error { return r.Request.Context.Err() }
 
-// add notes that a request waits. mu is held.
-func (w *Calls) add(r *Request) {
-	if r.waiting || r.left {
+// add notes that a request waits. Its shard s is locked.
+func (w *Calls) add(s *callShard, r *Request) {
+	if r.waiting {
 		return
 	}
-	if w.m == nil {
-		w.m = make(map[uint64]*Request)
+	if s.m == nil {
+		s.m = make(map[uint64]*Request)
 	}
-	w.m[r.Unique] = r
-	w.some.Store(true)
+	s.m[r.Unique] = r
+	s.some.Store(true)
 	r.waiting = true
 	select {
 	case <-r.cancel:
 		w.note(r)
 	default:
-		if w.hots[r.Unique] {
+		if s.hots[r.Unique] {
 			w.note(r)
 		}
 	}
@@ -214,67 +237,62 @@ func (w *Calls) add(r *Request) {
 
 // Hot begins a request that go-fuse knows nothing of.
 func (w *Calls) Hot(unique uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.hots == nil {
-		w.hots = make(map[uint64]bool)
+	s := w.lock(unique)
+	defer s.mu.Unlock()
+	if s.hots == nil {
+		s.hots = make(map[uint64]bool)
 	}
-	w.hots[unique] = false
-	w.some.Store(true)
+	s.hots[unique] = false
+	s.some.Store(true)
 }
 
 // interruptHot is called for every INTERRUPT, and says whether it is about such a request.
 func (w *Calls) interruptHot(unique uint64) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if _, ok := w.hots[unique]; !ok {
+	s := w.lock(unique)
+	defer s.mu.Unlock()
+	if _, ok := s.hots[unique]; !ok {
 		return false
 	}
-	w.hots[unique] = true
-	w.interrupted(unique)
+	s.hots[unique] = true
+	w.interrupted(s.m[unique])
 	return true
 }
 
 // Over ends a request: its handler has returned. left: the kernel has an answer already.
 func (w *Calls) Over(unique uint64) (left bool) {
-	if w.Idle() {
+	if !w.shards[abi.ShardOf(unique)].some.Load() {
 		return false
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	r := w.m[unique]
-	delete(w.hots, unique)
-	delete(w.m, unique)
-	w.some.Store(len(w.m)+len(w.hots) > 0)
-	if r == nil {
+	s := w.lock(unique)
+	defer s.mu.Unlock()
+	r := s.m[unique]
+	delete(s.hots, unique)
+	delete(s.m, unique)
+	s.some.Store(len(s.m)+len(s.hots) > 0)
+	if r == nil || r.left == nil {
 		return false
 	}
-	if r.left {
-		w.left--
-		if w.moved != nil {
-			close(w.moved)
-			w.moved = nil
-		}
-	}
-	return r.left
+	w.left.Add(-1)
+	close(r.left)
+	return true
 }
 
 // interrupt is called for an INTERRUPT that go-fuse has found the request of.
 func (w *Calls) interrupt(unique uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.interrupted(unique)
+	s := w.lock(unique)
+	defer s.mu.Unlock()
+	w.interrupted(s.m[unique])
 }
 
-// interrupted has a look taken at a request if it waits; else add will see that it was interrupted. mu is held.
-func (w *Calls) interrupted(unique uint64) {
-	if r := w.m[unique]; r != nil {
+// interrupted has a look taken at a request that waits. For nil, add will see the interrupt. The shard is locked.
+func (w *Calls) interrupted(r *Request) {
+	if r != nil {
 		w.note(r)
 		w.watch(r)
 	}
 }
 
-// note notes that a request was interrupted, and has its thread looked at. mu is held.
+// note notes that a request was interrupted, and has its thread looked at. The shard is locked.
 func (w *Calls) note(r *Request) {
 	if !r.interrupted {
 		r.interrupted, r.rounds = true, 0
@@ -282,57 +300,50 @@ func (w *Calls) note(r *Request) {
 	}
 }
 
-// watched says whether a request's thread is to be looked at from time to time. mu is held.
+// watched says whether a request's thread is to be looked at from time to time. The shard is locked.
 func (r *Request) watched() bool {
-	return !r.left && (r.interrupted || r.Thread != 0 && (r.Flush || r.opcode == abi.OpRead || r.opcode == abi.OpWrite))
+	return r.left == nil && (r.interrupted || r.Thread != 0 && (r.Flush || r.opcode == abi.OpRead || r.opcode == abi.OpWrite))
 }
 
-// due counts a round of looks at a watched request, and says whether it is its turn. mu is held.
+// due counts a round of looks at a watched request, and says whether it is its turn. The shard is locked.
 func (r *Request) due() bool {
 	r.rounds++
 	return r.interrupted || r.Flush || r.background() && r.rounds%backgroundRounds == 0
 }
 
-// watch has a look taken at all that are watched, if r is. mu is held.
+// watch has a look taken at all that are watched, if r is. The shard is locked.
 func (w *Calls) watch(r *Request) {
-	if r.watched() && !w.looking {
-		w.looking = true
+	if r.watched() && !w.looking.Load() && !w.looking.Swap(true) {
 		time.AfterFunc(lookEvery, w.lookAround)
 	}
 }
 
 // lookAround looks at all that are watched, as long as there are any.
 func (w *Calls) lookAround() {
-	w.mu.Lock()
+	w.looking.Store(false)
 	var list []*Request
-	for _, r := range w.m {
+	w.each(func(r *Request) {
 		if r.watched() && r.due() {
 			list = append(list, r)
 		}
-	}
-	w.looking = false
-	w.mu.Unlock()
+	})
 	w.look(list)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, r := range w.m {
-		w.watch(r)
-	}
+	w.each(w.watch)
 }
 
 // look looks at the threads of requests and gives up those of the killed.
 func (w *Calls) look(list []*Request) {
 	for _, r := range list {
 		fate := w.fate(r.Thread)
-		w.mu.Lock()
-		if w.m[r.Unique] == r && !r.left && r.doomed(fate) {
-			w.giveUp(r, fate == proc.Unseen && state.Changes(r.opcode))
+		s := w.lock(r.Unique)
+		if s.m[r.Unique] == r && r.left == nil && r.doomed(fate) {
+			w.giveUp(s, r, fate == proc.Unseen && state.Changes(r.opcode))
 		}
-		w.mu.Unlock()
+		s.mu.Unlock()
 	}
 }
 
-// doomed says whether a request is to be given up when its thread was found like this. mu is held.
+// doomed says whether a request is to be given up when its thread was found like this. The shard is locked.
 func (r *Request) doomed(fate proc.Fate) bool {
 	switch fate {
 	case proc.Killed:
@@ -347,80 +358,79 @@ func (r *Request) doomed(fate proc.Fate) bool {
 }
 
 // giveUp ends the context of a request, and when that was in vain tells the kernel. One that fails is told at once, ahead
-// of its handler's EINTR. mu is held, so that the handler has not returned when the kernel is told.
-func (w *Calls) giveUp(r *Request, fails bool) {
+// of its handler's EINTR. s is locked, so that the handler has not returned when the kernel is told.
+func (w *Calls) giveUp(s *callShard, r *Request, fails bool) {
 	first, code := r.verdict.CompareAndSwap(0, unheard), gofuse.EINTR
-	if first && r.done != nil && !w.ended {
+	if first && r.done != nil && !s.ended {
 		close(r.done)
 	}
 	if fails {
 		code = gofuse.EIO
 	}
 	if r.verdict.Load() == unheard && (fails || !first) {
-		r.left = true
-		w.left++
+		r.left = make(chan struct{})
+		w.left.Add(1)
 		w.answer(r.Unique, code)
 	}
 }
 
 // End gives up all, with the mount.
 func (w *Calls) End() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.ended = true
-	for _, r := range w.m {
-		if r.done != nil && r.verdict.Load() != unheard {
-			close(r.done)
+	for i := range w.shards {
+		s := &w.shards[i]
+		s.mu.Lock()
+		s.ended = true
+		for _, r := range s.m {
+			if r.done != nil && r.verdict.Load() != unheard {
+				close(r.done)
+			}
 		}
+		s.mu.Unlock()
 	}
 }
 
 // AwaitLeft returns when no handler goes on for nobody that is about the inode of a RELEASE: it
 // may use the open file.
 func (w *Calls) AwaitLeft(mount context.Context, release *gofuse.InHeader) {
-	for moved := w.leftAt(release.NodeId); moved != nil; moved = w.leftAt(release.NodeId) {
+	for returned := w.leftAt(release.NodeId); returned != nil; returned = w.leftAt(release.NodeId) {
 		w.leader.yield(release.Unique)
 		select {
-		case <-moved:
+		case <-returned:
 		case <-mount.Done():
 			return
 		}
 	}
 }
 
-// leftAt returns what is closed when fewer handlers go on for nobody, nil when none does that is about an inode.
-func (w *Calls) leftAt(node uint64) <-chan struct{} {
-	if w.Idle() {
-		return nil
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.left == 0 {
-		return nil
-	}
-	for _, r := range w.m {
-		if r.left && r.node == node {
-			if w.moved == nil {
-				w.moved = make(chan struct{})
+// leftAt returns Request.left of a handler that goes on for nobody and is about an inode, or nil.
+func (w *Calls) leftAt(node uint64) (returned <-chan struct{}) {
+	if w.left.Load() > 0 {
+		w.each(func(r *Request) {
+			if r.left != nil && r.node == node {
+				returned = r.left
 			}
-			return w.moved
-		}
+		})
 	}
-	return nil
+	return returned
 }
 
 // Idle says whether no request is known.
-func (w *Calls) Idle() bool { return !w.some.Load() }
+func (w *Calls) Idle() bool {
+	for i := range w.shards {
+		if w.shards[i].some.Load() {
+			return false
+		}
+	}
+	return true
+}
 
 // Blockers returns a function that reports whether any of the requests that wait now is still in work. Those that wait
 // for a lock do not count, since a pause withdraws them.
 func (w *Calls) Blockers() (remain func() bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	list := slices.Collect(maps.Values(w.m))
-	return func() bool {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return slices.ContainsFunc(list, func(r *Request) bool { return r.opcode != abi.OpSetLkw && w.m[r.Unique] != nil })
+	blockers := map[uint64]bool{}
+	w.each(func(r *Request) { blockers[r.Unique] = r.opcode != abi.OpSetLkw })
+	return func() (some bool) {
+		w.each(func(r *Request) { some = some || blockers[r.Unique] })
+		return some
 	}
 }

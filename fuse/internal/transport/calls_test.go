@@ -108,7 +108,7 @@ func TestOnlyTheKilledAreGivenUp(t *testing.T) {
 	if f.calls.Over(2); f.calls.Over(4) {
 		t.Error("the kernel has an answer that nobody gave")
 	}
-	if f.calls.some.Load() {
+	if !f.calls.Idle() {
 		t.Error("somebody still waits")
 	}
 }
@@ -119,7 +119,7 @@ func TestInterruptBeforeTheWait(t *testing.T) {
 	r, interrupt := f.request(2, 7)
 	f.set(7, proc.Killed)
 	interrupt()
-	if r.Waits(); f.calls.m[2] != r {
+	if r.Waits(); f.calls.shards[abi.ShardOf(2)].m[2] != r {
 		t.Fatal("it does not wait")
 	}
 	fusetest.Eventually(t, "it is given up", func() bool { return over(r) })
@@ -276,7 +276,7 @@ func TestInterruptOfHot(t *testing.T) {
 			t.Fatal("it is not known")
 		}
 		fusetest.Eventually(t, "it is given up", func() bool { return over(r) })
-		if f.calls.Over(2); f.calls.interruptHot(2) || f.calls.some.Load() {
+		if f.calls.Over(2); f.calls.interruptHot(2) || !f.calls.Idle() {
 			t.Error("it is still known when it is over")
 		}
 	}

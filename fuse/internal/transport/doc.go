@@ -10,5 +10,5 @@
 //
 // Reading can stop (pause.go), and another process can go on with the requests that are not answered (standby.go).
 //
-// leader.mu and Calls.mu may be taken under locks of the client.
+// leader.mu and callShard.mu may be taken under locks of the client.
 package transport

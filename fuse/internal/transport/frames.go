@@ -36,8 +36,9 @@ type Frame struct {
 	thread uint32
 	opcode uint32
 	saved  *state.Request
-	lost   bool // an earlier process has read it, and it cannot be repeated
-	direct bool // it is in Calls.order
+	places *state.Places // to which saved returns
+	lost   bool          // an earlier process has read it, and it cannot be repeated
+	direct bool          // it is in Calls.order
 
 	m      int                // length of the answer; 0: there is none
 	Read   PendingRead        // of a READ that waits for a disk or a chunkserver

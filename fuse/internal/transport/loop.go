@@ -19,6 +19,7 @@ type loop struct {
 	idle    chan struct{} // hands the right to read to one who rests
 	resting atomic.Int32
 	arrived arrivals
+	places  state.Places
 	opened  sync.Once // of a spare: its AIO
 
 	// These belong to the one whose turn it is.
@@ -32,7 +33,7 @@ type loop struct {
 
 // addLoop makes a loop that does not run yet.
 func (r *Conn) addLoop(t *leader) *loop {
-	l := &loop{Conn: r, leader: t, idle: make(chan struct{}), arrived: arrivals{r: r}}
+	l := &loop{Conn: r, leader: t, idle: make(chan struct{}), arrived: arrivals{r: r}, places: state.Places{Of: &r.store.Requests}}
 	t.admit, t.pending, t.later = l.admit, r.pending, l.batch.sendLater
 	l.polling.source = l.tryRead
 	r.loops = append(r.loops, l)
@@ -195,7 +196,7 @@ func (r *loop) receive(fd int, maySleep bool) (int, error) {
 	}
 	x := &r.inbox
 	if x.place == nil {
-		x.place = r.store.Requests.Take()
+		x.place = r.places.Take()
 	}
 	parts := [2]unix.Iovec{{Base: &x.place.Bytes[0], Len: state.RequestSize}, {Base: &x.rest()[0]}}
 	parts[1].SetLen(len(x.rest()))
@@ -218,7 +219,7 @@ func (r *loop) receive(fd int, maySleep bool) (int, error) {
 // received returns the frame of the request of n bytes in the inbox.
 func (r *loop) received(fd, n int) *Frame {
 	b := r.frames.take(&r.inbox, n)
-	b.fd = fd
+	b.fd, b.places = fd, &r.places
 	b.direct = b.opcode == abi.OpWrite && r.calls.order.read(b.Request(), r.sparesRun())
 	r.inWork.Add(1)
 	return b

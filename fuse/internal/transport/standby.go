@@ -76,7 +76,7 @@ func Resume(
 		h := q.Header()
 		i := slices.IndexFunc(devices, func(fd int) bool { return answerInterrupt(fd, h.Unique, gofuse.OK) == nil })
 		if i < 0 {
-			r.store.Requests.Put(q)
+			s.places.Put(q)
 			continue
 		}
 		s.inbox.place = q
