@@ -7,16 +7,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
 // mountsForAnOutage starts a cluster with short session leases. Mount a keeps its writes, and reaches the master by p.
-func mountsForAnOutage(t *testing.T) (a, b *Client, p *proxy) {
+func mountsForAnOutage(t *testing.T) (a, b *Client, p *proxy) { return mountsWithSessionKeep(t, 0) }
+
+func mountsWithSessionKeep(t *testing.T, keep time.Duration) (a, b *Client, p *proxy) {
 	cl := startCluster(t, 1, false)
 	cl.StopMaster()
-	cl.Options.SessionLease, cl.Options.SessionKeep = time.Second, 0
+	cl.Options.SessionLease, cl.Options.SessionKeep = time.Second, keep
 	cl.StartMaster()
 	p = startProxy(t, cl.ClientAddr)
 	a = cl.connect(func(c *Config) { c.Masters, c.MaxDirty = []string{p.ln.Addr().String()}, time.Hour })
@@ -86,7 +89,12 @@ func TestLongOutage(t *testing.T) {
 
 // A mode that waits for a Commit does not undo the chmod of another mount, and the bytes are written all the same.
 func TestOldModeAfterAnOutage(t *testing.T) {
-	a, b, p := mountsForAnOutage(t)
+	t.Run("the session is kept", func(t *testing.T) { oldModeAfterAnOutage(t, 0) })
+	t.Run("the session ends", func(t *testing.T) { oldModeAfterAnOutage(t, 6*time.Second) })
+}
+
+func oldModeAfterAnOutage(t *testing.T, keep time.Duration) {
+	a, b, p := mountsWithSessionKeep(t, keep)
 	chmod := func(c *Client, f *File, mode uint32) {
 		_, err := c.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: mode})
 		noError(t, err)
@@ -101,9 +109,19 @@ func TestOldModeAfterAnOutage(t *testing.T) {
 	}
 	p.part(true)
 	chmod(b, changed, 0o600)
-	theirs := open(t, b, "seen")
-	read(t, theirs, 0, 10)
-	noError(t, theirs.Close())
+	if keep == 0 {
+		theirs := open(t, b, "seen")
+		read(t, theirs, 0, 10)
+		noError(t, theirs.Close())
+	} else {
+		tool, err := admin.Dial(bg, b.cfg.Masters, testKey)
+		noError(t, err)
+		defer tool.Close()
+		eventually(t, "the session is over", func() bool {
+			s, err := tool.Status(bg)
+			return err == nil && len(s.Mounts) == 1
+		})
+	}
 	p.heal()
 
 	for name, want := range map[string]struct {

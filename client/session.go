@@ -72,7 +72,10 @@ func (o sessionOwner) describe(open *wire.SessionOpen, nodes []*node) {
 }
 
 // Began starts the intent log of a new session.
-func (o sessionOwner) Began(id uint64, cluster string) { o.c.async.begin(id, cluster) }
+func (o sessionOwner) Began(id uint64, cluster string) {
+	o.c.proto.SessionBegan()
+	o.c.async.begin(id, cluster)
+}
 
 // Kept takes away the capabilities that the master no longer confirms.
 func (o sessionOwner) Kept(kept []wire.Held) { o.confirm(o.c.table.all(), kept) }

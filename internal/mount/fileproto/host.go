@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/client/writeback"
@@ -20,7 +21,12 @@ type Mount struct {
 	Log      *slog.Logger
 	Patience int64 // ns for which an fsync keeps retrying after routinePasses passes
 	Disabled optim.Set
+
+	sessionStart atomic.Int64 // by Host.Now
 }
+
+// SessionBegan notes that the master has opened a new session for the mount.
+func (m *Mount) SessionBegan() { m.sessionStart.Store(m.Host.Now()) }
 
 func (m *Mount) ended() bool { return m.Life.Err() != nil }
 

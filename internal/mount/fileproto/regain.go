@@ -52,7 +52,7 @@ func (f *Inode) regain() {
 	case *f.known && reply.Attr.Gen < f.attr.Gen, d.Setting(): // the answer to another change has come since, or is due
 		f.awaitRetry(life, answers, retryMost)
 	case f.regained(&reply, there):
-		if reply.Overtaken && sets != 0 {
+		if f.overtaken(&reply) && f.differs(sets, &reply.Attr) {
 			f.dropSets(&reply.Attr)
 		}
 		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
@@ -63,6 +63,19 @@ func (f *Inode) regain() {
 		f.attr.Version = 0
 		f.life.Learn(f.attr)
 	}
+}
+
+// overtaken reports whether another mount may have changed the file since W was lost. The master can tell that only within
+// one session. For changes of an earlier session, any new generation of the inode counts.
+func (f *Inode) overtaken(reply *wire.AttrReply) bool {
+	return reply.Overtaken || f.data.LastChange() < f.m.sessionStart.Load() && reply.Attr.Gen != f.attr.Gen
+}
+
+// differs reports whether the master has other values for the attributes that were set here.
+func (f *Inode) differs(sets uint32, master *inode.Attr) bool {
+	theirs := *f.attr
+	theirs.Take(sets, master)
+	return theirs != *f.attr
 }
 
 // dropSets gives up the mode, owner and access time that were set here before W was lost, since they would undo another
