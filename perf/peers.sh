@@ -27,8 +27,9 @@ stop() {
 measure() {
   local failed=0
   dir=$(realpath "$(mktemp -d "${TMPDIR:-/var/tmp}/varve-bench-XXXXXX")")
-  timeout --foreground "${LIMIT:-300}" perf/system.sh up "$1" "$dir/$1" \
-    "$VARVE" perf files --remount 'perf/system.sh remount "$1"' "${@:2}" "$dir/$1" >"$dir/report" &
+  # Go preempts by signals, and SeaweedFS fails a read whose caller gets one. The mounts keep their default.
+  timeout --foreground "${LIMIT:-300}" perf/system.sh up "$1" "$dir/$1" env GODEBUG=asyncpreemptoff=1 \
+    "$VARVE" perf files --remount 'GODEBUG= perf/system.sh remount "$1"' "${@:2}" "$dir/$1" >"$dir/report" &
   job=$!
   wait $job || failed=$?
   job=

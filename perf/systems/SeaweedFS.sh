@@ -13,6 +13,8 @@ servers() {
     daemon weed volume -ip "$address" -port "808$i" -master "$address:9333" -dir "$state/volumes$i" -max 20 -preStopSeconds 0
   done
   await registered
+  # Writes that race with the creation of the first volumes can close the mount's connection to the filer, and then fail.
+  curl -sf --noproxy '*' "http://$address:9333/vol/grow?count=6"
   daemon weed filer -ip "$address" -master "$address:9333" -defaultStoreDir "$state/filer" -localSocket "$state/filer.sock" "$@"
   await curl -sf --noproxy '*' -o /dev/null "http://$address:8888/"
 }
