@@ -105,7 +105,8 @@ func (l *Intents) Begin(session uint64, cluster string) {
 	if l.mem[12] = 0; l.behind {
 		l.mem[12] = 1
 	}
-	l.head, l.tail, l.copied, l.marked, l.first, l.open = 0, 0, 0, 0, 0, nil
+	l.first += len(l.open) // Done may still be called for those of the last session
+	l.head, l.tail, l.copied, l.marked, l.open = 0, 0, 0, 0, nil
 	l.word(24).Store(0)
 	l.word(32).Store(0)
 	l.word(16).Store(session)

@@ -93,3 +93,17 @@ func FuzzIntent(f *testing.F) {
 		}
 	})
 }
+
+// A file that has outlasted its session still has the number of an intent. That must not end one of the next session.
+func TestIntentOfAnEndedSession(t *testing.T) {
+	mem := make([]byte, IntentsSize)
+	log := opened(t, mem)
+	log.Begin(9, "c")
+	old := log.Add(&wire.SetAttr{Ino: 5})
+	log.Begin(10, "c")
+	log.Add(&wire.Make{Name: "new"})
+	log.Done(old)
+	if _, list, err := opened(t, mem).Pending(); err != nil || len(list) != 1 {
+		t.Errorf("%d changes are pending: %v", len(list), err)
+	}
+}
