@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"math"
 
 	"github.com/varvefs/varve/chunk"
@@ -218,13 +220,15 @@ func (f *CommitFile) apply(s *State, e *Entry, r *Result) status.Code {
 	}
 	n := s.inodes.mut(slot)
 	f.set(s, slot)
-	if f.Size == n.size && f.Mtime == n.mtime {
+	same := f.Size == n.size && f.Mtime == n.mtime
+	written := !same || slices.ContainsFunc(f.Ended, func(end LeaseEnd) bool { return end.Written })
+	if written && e.Session != 0 { // a recovery only completes what the Lease has begun
+		s.mounts.outages.note(inodeChange{slot: slot, written: true})
+	}
+	if same {
 		s.reweigh(slot, old)
 		s.noteWeight(slot, old)
 		return status.OK
-	}
-	if e.Session != 0 { // a recovery only completes what the Lease has begun
-		s.mounts.outages.note(inodeChange{slot: slot, written: true})
 	}
 	shrunk := f.Size < n.size
 	s.setSize(slot, f.Size)

@@ -157,3 +157,19 @@ func TestCloneThatLandsAfterAnExpiry(t *testing.T) {
 		t.Error("the replaced file and the untouched one are not told apart")
 	}
 }
+
+// A further expiry between a Lease and its Commit does not hide a write that has kept size and mtime.
+func TestBackdatedWriteAcrossAnExpiry(t *testing.T) {
+	h := newHistory(t, 0)
+	const cutOff, writer, other = 1, 2, 3
+	s, ino := h.s, h.inos[0]
+	must(t, s, 0, expiry(cutOff, true, AsyncOp{}))
+	k := must(t, s, writer, &Lease{Ino: ino, Count: 1}).Chunks[0]
+	must(t, s, 0, expiry(other, true, AsyncOp{}))
+	a, _ := s.Attr(ino)
+	ended := []LeaseEnd{{Chunk: k.ID, Version: k.Version, Written: true}}
+	must(t, s, writer, &Commit{Files: []CommitFile{{Ino: ino, Size: a.Size, Mtime: a.Mtime, Ctime: a.Ctime + 1, Ended: ended}}})
+	if !WrittenSince(s, cutOff, AsyncOp{}, ino) {
+		t.Error("the write is not noticed")
+	}
+}
