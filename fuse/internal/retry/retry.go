@@ -14,7 +14,8 @@ const attemptFor = 5 * time.Second
 
 // Table has the threads of one mount; the zero value is empty. Thread 0 stands for all that the mount cannot see.
 type Table struct {
-	count atomic.Int32 // of attempts
+	count   atomic.Int32 // of attempts
+	unknown atomic.Bool  // an earlier process may have failed a first attempt
 
 	mu       sync.Mutex
 	attempts map[uint32]*attempt
@@ -32,13 +33,19 @@ func (t *Table) Begin(thread uint32) { t.begin(thread, &attempt{}) }
 // MayFail is Begin for a thread that gets an answer of which the kernel may make ESTALE. failed tells later.
 func (t *Table) MayFail(thread uint32, failed func() bool) { t.begin(thread, &attempt{failed: failed}) }
 
-// Failed is Repeats that first settles a MayFail.
+// Inherit notes that the mount has taken over from another process, whose attempts it does not know.
+func (t *Table) Inherit() {
+	t.unknown.Store(true)
+	time.AfterFunc(attemptFor, func() { t.unknown.Store(false) })
+}
+
+// Failed is Repeats that first settles a MayFail. For a while after Inherit it is true of every thread.
 func (t *Table) Failed(thread uint32) bool {
 	a := t.attempt(thread)
 	if a != nil && a.failed != nil && !a.failed() {
 		t.end(thread, a)
 	}
-	return t.Repeats(thread)
+	return t.Repeats(thread) || t.unknown.Load()
 }
 
 func (t *Table) begin(thread uint32, a *attempt) {
