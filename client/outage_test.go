@@ -123,6 +123,8 @@ func oldModeAfterAnOutage(t *testing.T, keep time.Duration) {
 		})
 	}
 	p.heal()
+	_, err := a.GetAttr(bg, changed.Ino()) // it is mostly answered before W is asked for again
+	noError(t, err)
 
 	for name, want := range map[string]struct {
 		f    *File

@@ -38,6 +38,7 @@ func (f *Inode) regain() {
 		return
 	}
 	f.owner.Observe(Deciding, err)
+	undoes := f.overtaken(&reply) && f.differs(sets, &reply.Attr)
 	switch {
 	case Gone(err):
 		f.Free()
@@ -52,7 +53,7 @@ func (f *Inode) regain() {
 	case *f.known && reply.Attr.Gen < f.attr.Gen, d.Setting(): // the answer to another change has come since, or is due
 		f.awaitRetry(life, answers, retryMost)
 	case f.regained(&reply, there):
-		if f.overtaken(&reply) && f.differs(sets, &reply.Attr) {
+		if undoes {
 			f.dropSets(&reply.Attr)
 		}
 		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
@@ -68,7 +69,8 @@ func (f *Inode) regain() {
 // overtaken reports whether another mount may have changed the file since W was lost. The master can tell that only within
 // one session. For changes of an earlier session, any new generation of the inode counts.
 func (f *Inode) overtaken(reply *wire.AttrReply) bool {
-	return reply.Overtaken || f.data.LastChange() < f.m.sessionStart.Load() && reply.Attr.Gen != f.attr.Gen
+	ended := f.data.LastChange() < f.m.sessionStart.Load()
+	return reply.Overtaken || ended && (reply.Attr.Gen != f.attr.Gen || f.data.SawNewGen())
 }
 
 // differs reports whether the master has other values for the attributes that were set here.

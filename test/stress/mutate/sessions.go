@@ -44,7 +44,7 @@ var sessionMutations = []aimed{
 	{mutation{"overtaken-commit", "an old chmod that waits for a Commit undoes another mount's", "internal/mount/fileproto/regain.go",
 		"return reply.Overtaken || ", "return false || "}, named("./client", "TestOldModeAfterAnOutage")},
 	{mutation{"overtaken-ended-session", "an old chmod of an ended session undoes another mount's", "internal/mount/fileproto/regain.go",
-		"&& reply.Attr.Gen != f.attr.Gen", "&& false"}, named("./client", "TestOldModeAfterAnOutage")},
+		" || f.data.SawNewGen()", ""}, named("./client", "TestOldModeAfterAnOutage")},
 	{mutation{"overtaken-write", "an old write undoes another mount's that has kept the mtime", "internal/mount/fileproto/regain.go",
 		"} else if reply.Written {", "} else if false {"}, named("./client", "TestOldWriteAfterAnOutage")},
 	{mutation{"overtaken-wrong-source", "an old rename moves the file that a refused one was to move away", "internal/mount/nameproto/rename.go",
