@@ -8,13 +8,14 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/test/rig"
-	"github.com/varvefs/varve/test/rig/process"
 )
 
 // These tests keep files open on a mount that does not answer. They are not parallel: a child of another test would
@@ -132,13 +133,20 @@ func TestMappingsAcrossCrash(t *testing.T) {
 		}
 	}
 	must(t, m.AwaitLog(m.Dir+"/taken"))
-	kept, store := mapFile(t, m.Dir+"/kept")
+	kept, mapped := mapFile(t, m.Dir+"/kept")
 	stopWorker(t, m) // the kernel may send a dirty page at any time
-	stuck := time.AfterFunc(process.Patience, func() { _ = m.Crash() })
-	if store(); !stuck.Stop() {
-		t.Fatal("the store has waited for the stopped worker: the kernel has dropped the mapped page")
+	var resident [1]byte
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), 1, uintptr(unsafe.Pointer(&resident)))
+	if errno != 0 || resident[0]&1 == 0 {
+		t.Errorf("the mapped page was dropped: %v", errno)
 	}
-	must(t, m.Crash(), kept.Sync())
+	// The kernel may also begin to write the page back during the store's fault. Then the store waits for the next worker.
+	crashed := make(chan error, 1)
+	crash := sync.OnceFunc(func() { crashed <- m.Crash() })
+	time.AfterFunc(time.Second, crash)
+	zero(t, mapped)
+	crash()
+	must(t, <-crashed, kept.Sync())
 	if got, err := os.ReadFile(c.Mount(t) + "/kept"); string(got) != "\x00\x00\x00" {
 		t.Errorf("another mount reads %q: %v", got, err)
 	}

@@ -29,23 +29,25 @@ func wantLoss(t *testing.T, m *rig.Mount, name string) {
 
 // stored creates a file of three bytes, and zeroes them through a mapping.
 func stored(t *testing.T, path string) *os.File {
-	f, store := mapFile(t, path)
-	store()
+	f, mapped := mapFile(t, path)
+	zero(t, mapped)
 	return f
 }
 
-// mapFile makes a file of three bytes and maps its page. store zeroes them through the mapping, without a request.
-func mapFile(t *testing.T, path string) (f *os.File, store func()) {
+// mapFile makes a file of three bytes and maps its page.
+func mapFile(t *testing.T, path string) (f *os.File, mapped []byte) {
 	f = open(t, path, os.O_CREATE|os.O_RDWR)
 	must(t, write(f, "old"), f.Sync())
 	mapped, err := unix.Mmap(int(f.Fd()), 0, 3, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE)
 	must(t, err)
 	t.Cleanup(func() { _ = unix.Munmap(mapped) })
-	return f, func() {
-		// Store by a system call: a page fault outside of one can block the Go runtime.
-		_, err := io.ReadFull(open(t, "/dev/zero", os.O_RDONLY), mapped)
-		must(t, err)
-	}
+	return f, mapped
+}
+
+// zero stores by a system call: a page fault outside of one can block the Go runtime.
+func zero(t *testing.T, mapped []byte) {
+	_, err := io.ReadFull(open(t, "/dev/zero", os.O_RDONLY), mapped)
+	must(t, err)
 }
 
 // On a signal after a lazy unmount, the mount writes its mapped pages, and leaves a new mount on its mount point alone.
