@@ -53,7 +53,7 @@ func (f *fileSystem) foundDir(ctx *transport.Request, h *gofuse.InHeader, n *cli
 		if f.aliases.Answered(ino, state.EntryName{}); move.Offered == at {
 			f.aliases.Arrived(ino, move)
 		}
-	case !second || !mayStandIn:
+	case !second && !move.Inherited || !mayStandIn:
 		offer := f.aliases.Offer(ino, at)
 		f.retries.MayFail(ctx.Thread, func() bool { return !probe.Exists() || !f.aliases.Arrived(ino, offer) })
 	case f.evict(ino, move):

@@ -224,7 +224,6 @@ func (r *resumed) connect() {
 		_ = file.Close() // nobody is left to hear of an error
 	}
 	f.resumedAt = f.client.Now().Add(time.Second).UnixNano() // the clocks may differ a little
-	f.retries.Inherit()
 	f.inodes.Connected()
 	_ = f.store.SetHandover(nil) // the next answer outdates it
 	f.gate.open(f.client.ReadOnly(), f.client.Rule() != nil)

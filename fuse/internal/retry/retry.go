@@ -14,8 +14,7 @@ const attemptFor = 5 * time.Second
 
 // Table has the threads of one mount; the zero value is empty. Thread 0 stands for all that the mount cannot see.
 type Table struct {
-	count   atomic.Int32 // of attempts
-	unknown atomic.Bool  // an earlier process may have failed a first attempt
+	count atomic.Int32 // of attempts
 
 	mu       sync.Mutex
 	attempts map[uint32]*attempt
@@ -33,19 +32,13 @@ func (t *Table) Begin(thread uint32) { t.begin(thread, &attempt{}) }
 // MayFail is Begin for a thread that gets an answer of which the kernel may make ESTALE. failed tells later.
 func (t *Table) MayFail(thread uint32, failed func() bool) { t.begin(thread, &attempt{failed: failed}) }
 
-// Inherit notes that the mount has taken over from another process, whose attempts it does not know.
-func (t *Table) Inherit() {
-	t.unknown.Store(true)
-	time.AfterFunc(attemptFor, func() { t.unknown.Store(false) })
-}
-
-// Failed is Repeats that first settles a MayFail. For a while after Inherit it is true of every thread.
+// Failed is Repeats that first settles a MayFail.
 func (t *Table) Failed(thread uint32) bool {
 	a := t.attempt(thread)
 	if a != nil && a.failed != nil && !a.failed() {
 		t.end(thread, a)
 	}
-	return t.Repeats(thread) || t.unknown.Load()
+	return t.Repeats(thread)
 }
 
 func (t *Table) begin(thread uint32, a *attempt) {

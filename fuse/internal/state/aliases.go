@@ -63,9 +63,9 @@ func (s *Store) LoadAliases() *Aliases {
 		}
 		switch r.lookups & moveBits {
 		case moveBits:
-			a.move = &Move{Offered: a.at}
+			a.move = &Move{Offered: a.at, Inherited: true}
 		case moveBit:
-			a.move = &Move{}
+			a.move = &Move{Inherited: true}
 		}
 	}
 	return t
@@ -73,8 +73,11 @@ func (s *Store) LoadAliases() *Aliases {
 
 // Move says that the kernel may have the dentry of a directory at an old name. It does not change.
 type Move struct {
-	From    []EntryName // the last of those names; a successor does not learn them
+	From    []EntryName // the last of those names
 	Offered EntryName   // where the kernel was last given the directory; zero: it has had a stand-in since
+
+	// Inherited: an earlier worker has given that answer, so any call may be in its second attempt. From is unknown.
+	Inherited bool
 }
 
 // moveNames is how many old names a Move has at most.

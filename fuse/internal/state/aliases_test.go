@@ -56,7 +56,7 @@ func TestMoveOutlastsTheWorker(t *testing.T) {
 	}
 	table.Answered(9, todo)
 	table.Offer(9, running)
-	if m := reloaded(); m == nil || m.Offered != running {
+	if m := reloaded(); m == nil || m.Offered != running || !m.Inherited {
 		t.Errorf("after an offer: %+v", m)
 	}
 	table.NewStandIn(9)
