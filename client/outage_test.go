@@ -99,16 +99,25 @@ func oldModeAfterAnOutage(t *testing.T, keep time.Duration) {
 		_, err := c.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: mode})
 		noError(t, err)
 	}
-	changed, seen := create(t, a, "changed"), create(t, a, "seen")
-	for _, f := range []*File{changed, seen} {
+	changed, queried, seen := create(t, a, "changed"), create(t, a, "queried"), create(t, a, "seen")
+	files := []*File{changed, queried, seen}
+	for _, f := range files {
 		defer f.Close()
 		write(t, f, []byte("old"), 0)
 		noError(t, f.Sync(bg, false), a.async.drain(bg))
+	}
+	for _, f := range files {
 		write(t, f, []byte(" new"), 3)
 		chmod(a, f, 0o666)
 	}
 	p.part(true)
 	chmod(b, changed, 0o600)
+	chmod(b, queried, 0o600)
+	answered := make(chan error, 1)
+	go func() { // a request that waits for the reconnection is sent before W is asked for again
+		_, err := a.GetAttr(bg, queried.Ino())
+		answered <- err
+	}()
 	if keep == 0 {
 		theirs := open(t, b, "seen")
 		read(t, theirs, 0, 10)
@@ -123,13 +132,12 @@ func oldModeAfterAnOutage(t *testing.T, keep time.Duration) {
 		})
 	}
 	p.heal()
-	_, err := a.GetAttr(bg, changed.Ino()) // it is mostly answered before W is asked for again
-	noError(t, err)
+	noError(t, <-answered)
 
 	for name, want := range map[string]struct {
 		f    *File
 		mode uint32
-	}{"changed": {changed, 0o600}, "seen": {seen, 0o666}} {
+	}{"changed": {changed, 0o600}, "queried": {queried, 0o600}, "seen": {seen, 0o666}} {
 		if err := want.f.Sync(bg, false); (err == nil) != (want.f == seen) {
 			t.Errorf("sync of %s: %v", name, err)
 		}

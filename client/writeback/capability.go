@@ -56,8 +56,9 @@ func (f *File) LostLock() { f.unlocked = f.stranded && !f.Secured() }
 // not show that.
 func (f *File) Overwritten() { f.overwritten = true }
 
-// NoteNewGen notes that the master has shown another generation of the inode than the mount knew.
-func (f *File) NoteNewGen() { f.newGen = f.stranded }
+// NoteNewGen notes that the master has shown another generation of the inode than the mount knew. A file whose Commit
+// is unanswered may yet turn out to be stranded.
+func (f *File) NoteNewGen() { f.newGen = f.stranded || f.Setting() }
 
 // SawNewGen reports whether NoteNewGen was called since W was lost.
 func (f *File) SawNewGen() bool { return f.newGen }

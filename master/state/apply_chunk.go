@@ -1,9 +1,8 @@
 package state
 
 import (
-	"slices"
-
 	"math"
+	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"

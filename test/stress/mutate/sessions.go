@@ -44,6 +44,8 @@ var sessionMutations = []aimed{
 	{mutation{"overtaken-commit", "an old chmod that waits for a Commit undoes another mount's", "internal/mount/fileproto/regain.go",
 		"return reply.Overtaken || ", "return false || "}, named("./client", "TestOldModeAfterAnOutage")},
 	{mutation{"overtaken-ended-session", "an old chmod of an ended session undoes another mount's", "internal/mount/fileproto/regain.go",
+		"reply.Attr.Gen != f.attr.Gen || ", ""}, named("./client", "TestOldModeAfterAnOutage")},
+	{mutation{"overtaken-after-stat", "a stat hides that an ended session's chmod is overtaken", "internal/mount/fileproto/regain.go",
 		" || f.data.SawNewGen()", ""}, named("./client", "TestOldModeAfterAnOutage")},
 	{mutation{"overtaken-write", "an old write undoes another mount's that has kept the mtime", "internal/mount/fileproto/regain.go",
 		"} else if reply.Written {", "} else if false {"}, named("./client", "TestOldWriteAfterAnOutage")},
