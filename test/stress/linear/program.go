@@ -86,6 +86,9 @@ func (p *program) doRow(r *calls.Row, a calls.Args) (calls.Result, error) {
 func (p *program) note(c call) {
 	c.row, c.mount, c.released, c.begun, c.end = p.row, p.mount, p.Released, p.since, int64(time.Since(p.begun))
 	p.calls = append(p.calls, c)
+	if p.Progress != nil {
+		p.Progress()
+	}
 }
 
 // near returns the index of a random record near the end of the file.

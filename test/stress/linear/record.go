@@ -55,6 +55,8 @@ type Mix struct {
 	Parallel bool
 	// Make creates the file for Parallel, with a length of Base. If it is nil, those bytes are a hole.
 	Make func(path string) error
+	// Progress, unless nil, is called whenever a call of the history has returned.
+	Progress func()
 }
 
 // Rows selects the rows that histories can have. Copies within a file, locks and replacements are left to

@@ -145,15 +145,19 @@ func (c *cluster) newHistoryCheck(seed uint64, mixes []linear.Mix) *historyCheck
 // Each history has n mounts of the pool, and the further ones. A round of names follows each one with Mix.Names.
 func (c *historyCheck) run(t *testing.T, pool *mountPool, n int, further []linear.Mount, more func() bool) {
 	decided, undecided := 0, 0
+	var longest time.Duration
 	for !t.Failed() && (decided < len(c.mixes) || more()) {
 		mix := c.mixes[decided%len(c.mixes)]
 		var h linear.History
 		mounts, err := c.next(pool, n, "histories")
 		if mounts = append(mounts, further...); err == nil {
-			err = c.watch(mounts, func() (err error) {
+			begun := time.Now()
+			err = c.watch(mounts, func(progress func()) (err error) {
+				mix.Progress = progress
 				h, err = linear.Record(mounts, fmt.Sprint(c.seed), c.rows, mix, c.seed)
 				return err
 			})
+			longest = max(longest, time.Since(begun))
 		}
 		if err == nil {
 			err = h.Check(seeds.Count(100_000, 500_000))
@@ -169,13 +173,13 @@ func (c *historyCheck) run(t *testing.T, pool *mountPool, n int, further []linea
 			c.roundOfNames(t, pool, n)
 		}
 	}
-	t.Logf("%d histories were decided, and %d were not", decided, undecided)
+	t.Logf("%d histories were decided, and %d were not; the longest took %v", decided, undecided, longest.Round(time.Millisecond))
 }
 
 func (c *historyCheck) roundOfNames(t *testing.T, pool *mountPool, n int) {
 	mounts, err := c.next(pool, n, "names")
 	if err == nil {
-		err = c.watch(mounts, func() error {
+		err = c.watch(mounts, func(func()) error {
 			_, err := c.names.Round(linear.Places(mounts, fmt.Sprint(c.seed)), c.seed)
 			return err
 		})
@@ -195,8 +199,9 @@ func (c *historyCheck) next(pool *mountPool, n int, what string) ([]linear.Mount
 	return mounts, err
 }
 
-// watch runs do, and kills the mounts if it hangs. It keeps their logs, with all goroutines.
-func (c *historyCheck) watch(mounts []linear.Mount, do func() error) error {
+// watch runs do, and kills the mounts if it neither ends nor reports progress for process.Patience. It keeps their logs,
+// with all goroutines.
+func (c *historyCheck) watch(mounts []linear.Mount, do func(progress func()) error) error {
 	hang := make(chan error, 1)
 	watch := time.AfterFunc(process.Patience, func() {
 		for _, pid := range c.cluster.Processes("mount") {
@@ -209,7 +214,11 @@ func (c *historyCheck) watch(mounts []linear.Mount, do func() error) error {
 		}
 		hang <- errors.Join(fmt.Errorf("HANGS for %v; the logs are in %s", process.Patience, kept), err)
 	})
-	err := do()
+	err := do(func() {
+		if watch.Stop() {
+			watch.Reset(process.Patience)
+		}
+	})
 	if !watch.Stop() {
 		err = errors.Join(<-hang, err)
 	}
