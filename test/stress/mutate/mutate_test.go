@@ -20,7 +20,7 @@ func TestMutationsApply(t *testing.T) {
 func TestVerdicts(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
-		"go.mod": "module m\ngo 1.26",
+		"go.mod": "module m\ngo 1.27",
 		"m.go":   "package m; const base = 1; func sum(_ bool, l ...int) (n int) { for _, x := range l { n += x }; return n + base }",
 		"m_test.go": `package m; import "testing"; func TestBroken(t *testing.T) { t.Fail() }
 			func TestSum(t *testing.T) { if sum(true, 2, 3) != 6 { t.Fail() } }`,
