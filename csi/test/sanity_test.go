@@ -12,6 +12,7 @@ import (
 
 // unclaimed matches the reasons for which a case may be skipped.
 var unclaimed = regexp.MustCompile(`(?i)^(GetCapacity|ListVolumes|GetSnapshot|Controller ?(Un)?Publish.*|(Controller)?Modify ?Volume|` +
+	`ControllerGetNodeInfo|NodeGetInfo.controller_get_node_info field|` +
 	`NodeExpandVolume|\w+Health|SNAPSHOT_ACCESSIBILITY_CONSTRAINTS|GroupControllerService|SnapshotMetadata\w*) not supported|` +
 	`single node multi writer capability`)
 
