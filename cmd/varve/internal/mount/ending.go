@@ -83,7 +83,8 @@ func unmount(server mounted, again <-chan struct{}, log *slog.Logger) {
 	}
 	log.Warn("ending the mount under the programs that use it", "dir", server.Dir(), "err", err)
 	if err := server.Abort(); err != nil {
-		log.Error("unmount", "dir", server.Dir(), "err", err)
+		log.Error("the mount may not break its connection, and serves on until no program or mount namespace has it; "+
+			"an ordinary user's mount needs fusectl on /sys/fs/fuse/connections for that", "dir", server.Dir(), "err", err)
 	}
 }
 
