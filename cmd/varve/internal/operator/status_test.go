@@ -2,10 +2,10 @@ package operator
 
 import (
 	"bytes"
-	"encoding/json"
 	"strings"
 	"testing"
 
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -87,7 +87,7 @@ func TestStatusOfOddNames(t *testing.T) {
 		t.Errorf("got %q", out.String())
 	}
 	b, err := json.Marshal(st)
-	if err != nil || !json.Valid(b) || bytes.ContainsAny(b, "\x1b\xff") {
+	if err != nil || !bytes.Contains(b, []byte(`"\u001b[2J\nx\udcff"`)) || bytes.ContainsAny(b, "\x1b\xff") {
 		t.Errorf("got %q, %v", b, err)
 	}
 }
