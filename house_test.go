@@ -106,7 +106,7 @@ var rooms = map[string][]string{
 	"fuse/internal/options":   {"client", "fuse/internal/abi"},
 	"fuse/internal/notify":    {"fuse/internal/abi", "fuse/internal/timeout"},
 	"fuse/internal/state":     {"inode", "status", "wire", "internal/mount/memtable", "fuse/internal/abi", "fuse/internal/notify", "fuse/internal/timeout"},
-	"fuse/internal/cache":     {"inode", "status", "client/caller", "internal/mount/memtable", "fuse/internal/notify", "fuse/internal/state", "fuse/internal/isize", "fuse/internal/proc", "fuse/internal/timeout", "fuse/internal/self"},
+	"fuse/internal/cache":     {"inode", "status", "client/caller", "internal/mount/memtable", "fuse/internal/abi", "fuse/internal/notify", "fuse/internal/state", "fuse/internal/isize", "fuse/internal/proc", "fuse/internal/timeout", "fuse/internal/self"},
 	"fuse/internal/isize":     {},
 	"fuse/internal/self":      {"fuse/internal/abi", "fuse/internal/isize"},
 	"fuse/internal/metafs":    {"inode", "status", "wire", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/state", "internal/mount/statino"},
