@@ -4,11 +4,9 @@ package output
 
 import (
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
 
@@ -29,10 +27,6 @@ func Logger(level string) *slog.Logger {
 	}
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: l}))
 }
-
-// Table is a writer of aligned columns; all rows between its head and Flush must
-// have the same number of cells, or what comes after a shorter one stands elsewhere.
-func Table(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0, 0, 2, ' ', 0) }
 
 // Sentence makes one of a command's short description, and begins another paragraph.
 func Sentence(short string) string { return strings.ToUpper(short[:1]) + short[1:] + ".\n\n" }

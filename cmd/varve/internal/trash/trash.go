@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -202,7 +201,7 @@ func trashListCommand() *cobra.Command {
 		}
 		find := target.NewFinder(c, s)
 		defer find.Close()
-		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+		w := output.Table(os.Stdout)
 		if !asJSON {
 			fmt.Fprintln(w, "REMOVED\tEXPIRES\tOWNER\tSIZE\tBY\tPATH")
 		}
@@ -237,7 +236,7 @@ func trashListCommand() *cobra.Command {
 	return c
 }
 
-func printTrashEntry(w *tabwriter.Writer, dir string, e *wire.TrashEntry) error {
+func printTrashEntry(w output.TableWriter, dir string, e *wire.TrashEntry) error {
 	path := output.Printable(filepath.Join(dir, e.Path))
 	if e.Kind == "directory" {
 		path += "/"
