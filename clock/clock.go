@@ -53,8 +53,13 @@ var ahead atomic.Pointer[distance]
 
 // Slept is how long the host has slept since it was started.
 func Slept() time.Duration {
-	awake := read(unix.CLOCK_MONOTONIC) // first, so that a sleep in between counts
-	return read(unix.CLOCK_BOOTTIME) - awake
+	for {
+		awake := read(unix.CLOCK_MONOTONIC) // first, so that a sleep in between counts
+		boot := read(unix.CLOCK_BOOTTIME)
+		if read(unix.CLOCK_MONOTONIC)-awake < 100*time.Microsecond { // a preemption would count as sleep
+			return boot - awake
+		}
+	}
 }
 
 func read(id int32) time.Duration {
