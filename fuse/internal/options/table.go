@@ -114,7 +114,7 @@ var effects = []option{
 	{name: "local_lock", value: "KIND", help: "posix, flock or all: these locks hold on this mount only; none is the default", set: setLocalLock},
 	number("readahead_kb", "KIB", "read-ahead of the kernel", 0, 1<<20, func(o *Options, n int) { o.ReadAheadKB = n }),
 	number("max_background", "N", "asynchronous requests in work", 1, maxBackground, func(o *Options, n int) { o.MaxBackground = n }),
-	number("spin_us", "US", "how long to wait awake for the next request, microseconds; 0: sleep at once", 0, maxSpinUS, func(o *Options, n int) { o.SpinUS = n }),
+	number("spin_us", "US", "how long to wait awake for the next request, up to 10000 microseconds; 0: sleep at once", 0, maxSpinUS, func(o *Options, n int) { o.SpinUS = n }),
 	flag("debug", "log every request of the kernel", func(o *Options) { o.Debug = true }),
 	flag("mfsmeta", "mount the removed files, in the form that mfsmount(8) -m has; only for root", func(o *Options) { o.Meta = true }),
 	flag("mfsflattrash", "with mfsmeta: without sub-directories", func(o *Options) { o.FlatTrash = true }),

@@ -50,7 +50,7 @@ func deviceError(err error) error {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
 		return fmt.Errorf("open /dev/fuse: %w; load the kernel module with modprobe fuse (in a container: --device /dev/fuse)", err)
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
-		return fmt.Errorf("open /dev/fuse: %w; mount as root (in a container: --device /dev/fuse --cap-add SYS_ADMIN)", err)
+		return fmt.Errorf("open /dev/fuse: %w; mount as root, or let this user read and write it (in a container: --device /dev/fuse --cap-add SYS_ADMIN)", err)
 	}
 	return fmt.Errorf("open /dev/fuse: %w", err)
 }
