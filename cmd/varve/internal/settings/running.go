@@ -31,7 +31,7 @@ func notesDir() string {
 	return filepath.Join(os.TempDir(), fmt.Sprintf("varve-%d", os.Getuid()))
 }
 
-// LeaveNote writes the note; the returned function takes it away again.
+// LeaveNote writes the note, and keeps it locked until the returned function takes it away again.
 func (u RunningUp) LeaveNote() (func(), error) {
 	dir := notesDir()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -42,7 +42,28 @@ func (u RunningUp) LeaveNote() (func(), error) {
 		return nil, err
 	}
 	name := filepath.Join(dir, fmt.Sprintf("up-%d.json", u.Pid))
-	return func() { _ = os.Remove(name) }, os.WriteFile(name, b, 0o600)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	remove := func() { _, _ = os.Remove(name), f.Close() }
+	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // without it, the process ID must do
+	if _, err := f.Write(b); err != nil {
+		remove()
+		return nil, err
+	}
+	return remove, nil
+}
+
+// hasEnded reports whether the process that has left a note is gone. Only the lock shows one in another PID namespace,
+// and only the ID one of 0.6.0 or earlier.
+func hasEnded(note string, pid int) bool {
+	f, err := os.Open(note)
+	if err != nil {
+		return true
+	}
+	defer f.Close()
+	return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) && syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != syscall.EWOULDBLOCK
 }
 
 // runningUps reads the notes of those that still run and removes the others.
@@ -59,7 +80,7 @@ func runningUps() []RunningUp {
 		if err != nil || json.Unmarshal(b, &u) != nil {
 			continue
 		}
-		if errors.Is(syscall.Kill(u.Pid, 0), syscall.ESRCH) {
+		if hasEnded(name, u.Pid) {
 			_ = os.Remove(name)
 			continue
 		}

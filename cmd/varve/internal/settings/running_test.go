@@ -3,6 +3,7 @@ package settings
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -33,5 +34,34 @@ func TestToolBesideUp(t *testing.T) {
 				t.Errorf("%s (by flag: %v): %+v, %v", masters, byFlag, f, err)
 			}
 		}
+	}
+}
+
+// TestUpInAnotherPIDNamespace: a locked note counts although its process cannot be seen, and an unlocked one is removed.
+func TestUpInAnotherPIDNamespace(t *testing.T) {
+	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
+	unseen := RunningUp{Pid: 1 << 30}
+	remove, err := unseen.LeaveNote()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer remove()
+	stale := filepath.Join(notesDir(), "up-1073741825.json")
+	if err := os.WriteFile(stale, []byte(`{"pid":1073741825}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if ups := runningUps(); len(ups) != 1 || ups[0] != unseen {
+		t.Errorf("running: %+v", ups)
+	}
+	if _, err := os.Stat(stale); err == nil {
+		t.Error("the stale note stays")
+	}
+}
+
+func TestHelpShowsThatSwitchesNeedValues(t *testing.T) {
+	c := &cobra.Command{}
+	Add(c, "chunkd")
+	if help := c.Flags().FlagUsages(); !strings.Contains(help, "--zero-copy true|false ") {
+		t.Error(help)
 	}
 }

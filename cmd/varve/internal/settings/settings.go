@@ -31,7 +31,7 @@ func Add(c *cobra.Command, parts ...string) *Flags {
 	c.Flags().StringVar(&s.file, "config", "", "configuration file (default "+conf.SystemFile+" where it exists)")
 	for _, part := range parts {
 		for _, set := range s.flags.Settings(part) {
-			c.Flags().Var(set, set.Key, set.Help+" ("+set.Env()+")")
+			c.Flags().Var(settingFlag{set}, set.Key, set.Help+" ("+set.Env()+")")
 		}
 	}
 	return s
@@ -89,4 +89,15 @@ func (s *Flags) load(c *cobra.Command, environ []string) (*conf.File, error) {
 		}
 	}
 	return f, nil
+}
+
+// settingFlag is a setting as a flag.
+type settingFlag struct{ *conf.Setting }
+
+// Type names the value in the help. That would show none for "bool", though every setting's flag needs one.
+func (f settingFlag) Type() string {
+	if t := f.Setting.Type(); t != "bool" {
+		return t
+	}
+	return "true|false"
 }
