@@ -33,6 +33,8 @@ func (h *helpWriter) before(line string) string {
 		kind = "counter"
 	} else if of, isSum := strings.CutSuffix(name, "_sum"); isSum { // those of histograms come behind their buckets
 		name, kind = of, "summary"
+	} else if strings.Contains(line, `{quantile="`) || strings.Contains(line, `",quantile="`) {
+		kind = "summary"
 	}
 	text, known := metricsHelp()[name]
 	if !known || name == h.last {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 )
@@ -85,5 +86,18 @@ func TestClassicHistograms(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(page)
+	}
+}
+
+// A summary has its type with and without quantiles, of which an idle one has none.
+func TestTypeOfSummaries(t *testing.T) {
+	set := metrics.NewSet()
+	set.NewSummary("varve_journal_write_seconds").Update(1)
+	set.NewSummaryExt("varve_journal_sync_seconds", time.Minute, nil).Update(1)
+	page := string(metricsPage(set))
+	for _, name := range []string{"varve_journal_write_seconds", "varve_journal_sync_seconds"} {
+		if !strings.Contains(page, "# TYPE "+name+" summary\n") || strings.Count(page, "# TYPE "+name) != 1 {
+			t.Errorf("%s is not a summary in\n%s", name, page)
+		}
 	}
 }
