@@ -21,6 +21,7 @@ type RunningUp struct {
 	Dir    string `json:"dir"`
 	Config string `json:"config"` // its client.toml
 	Mount  string `json:"mount"`
+	Locked bool   `json:"locked,omitempty"` // the process holds a lock on the note; those of 0.6.0 and earlier do not
 }
 
 // notesDir is where the notes of this user are.
@@ -37,33 +38,31 @@ func (u RunningUp) LeaveNote() (func(), error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(u)
-	if err != nil {
-		return nil, err
-	}
 	name := filepath.Join(dir, fmt.Sprintf("up-%d.json", u.Pid))
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	remove := func() { _, _ = os.Remove(name), f.Close() }
-	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // without it, the process ID must do
-	if _, err := f.Write(b); err != nil {
+	u.Locked = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
+	if err := json.NewEncoder(f).Encode(u); err != nil {
 		remove()
 		return nil, err
 	}
 	return remove, nil
 }
 
-// hasEnded reports whether the process that has left a note is gone. Only the lock shows one in another PID namespace,
-// and only the ID one of 0.6.0 or earlier.
-func hasEnded(note string, pid int) bool {
+// hasEnded reports whether the process that has left this note is gone. Its ID means nothing in another PID namespace.
+func (u RunningUp) hasEnded(note string) bool {
+	if !u.Locked {
+		return errors.Is(syscall.Kill(u.Pid, 0), syscall.ESRCH)
+	}
 	f, err := os.Open(note)
 	if err != nil {
-		return true
+		return false
 	}
 	defer f.Close()
-	return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) && syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != syscall.EWOULDBLOCK
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == nil
 }
 
 // runningUps reads the notes of those that still run and removes the others.
@@ -80,7 +79,7 @@ func runningUps() []RunningUp {
 		if err != nil || json.Unmarshal(b, &u) != nil {
 			continue
 		}
-		if hasEnded(name, u.Pid) {
+		if u.hasEnded(name) {
 			_ = os.Remove(name)
 			continue
 		}

@@ -16,9 +16,11 @@ func TestToolBesideUp(t *testing.T) {
 	if err := os.WriteFile(config, []byte("[cluster]\nkey-file = \"/of/up\"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := (RunningUp{Pid: os.Getpid(), Config: config}).LeaveNote(); err != nil {
+	remove, err := RunningUp{Pid: os.Getpid(), Config: config}.LeaveNote()
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer remove()
 	for masters, ofUp := range map[string]bool{"127.0.0.1:9521": true, "localhost": true, "192.0.2.1": false} {
 		for _, byFlag := range []bool{false, true} {
 			c := &cobra.Command{}
@@ -37,7 +39,7 @@ func TestToolBesideUp(t *testing.T) {
 	}
 }
 
-// TestUpInAnotherPIDNamespace: a locked note counts although its process cannot be seen, and an unlocked one is removed.
+// TestUpInAnotherPIDNamespace: the lock on a note decides, not whether a process has its ID here.
 func TestUpInAnotherPIDNamespace(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
 	unseen := RunningUp{Pid: 1 << 30}
@@ -46,11 +48,11 @@ func TestUpInAnotherPIDNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer remove()
-	stale := filepath.Join(notesDir(), "up-1073741825.json")
-	if err := os.WriteFile(stale, []byte(`{"pid":1073741825}`), 0o600); err != nil {
+	stale := filepath.Join(notesDir(), "up-1.json")
+	if err := os.WriteFile(stale, []byte(`{"pid":1,"locked":true}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if ups := runningUps(); len(ups) != 1 || ups[0] != unseen {
+	if ups := runningUps(); len(ups) != 1 || ups[0].Pid != unseen.Pid {
 		t.Errorf("running: %+v", ups)
 	}
 	if _, err := os.Stat(stale); err == nil {
