@@ -133,13 +133,13 @@ func (k *namesKernel) tell(b []byte) error {
 		if k.timed {
 			k.t.Error("the kernel is told to drop a name")
 		}
-		name := string(b[nameAt : len(b)-1])
-		found := d.names[name]
+		name := b[nameAt : len(b)-1]
+		found := d.names[string(name)]
 		if k.findsFirst && found == nil {
 			return nil
 		}
 		defer k.lock(new(thread), d, true)()
-		if e := d.names[name]; e != nil && (e == found || !k.findsFirst) {
+		if e := d.names[string(name)]; e != nil && (e == found || !k.findsFirst) {
 			e.until = time.Time{}
 		}
 	}
