@@ -48,8 +48,11 @@ func (a *arena) shareFile(workload string, seed uint64) {
 		dir, rows = limitedDir, a.rows
 	}
 	places := a.places(filepath.Join(dir, fmt.Sprint(workload, "-", seed)))
-	defer a.deadline(fmt.Sprintf("%s, seed %d", workload, seed)).Stop()
-	run := func() (int, error) { return shared.Run(workload, places, rows, seed) }
+	deadline := a.deadline(fmt.Sprintf("%s, seed %d", workload, seed))
+	defer deadline.Stop()
+	run := func() (int, error) {
+		return shared.Run(workload, places, rows, seed, func() { deadline.Reset(longest) })
+	}
 	if workload == namesWorkload {
 		run = func() (int, error) { return a.paths.Round(places, seed) }
 	}
@@ -64,7 +67,7 @@ func (a *arena) shareFile(workload string, seed uint64) {
 	a.sharedCalls.Add(int64(n))
 }
 
-// deadline starts a timer that makes arena.watch report a hang, unless the caller stops it in time.
+// deadline starts a timer that makes arena.watch report a hang, unless the caller stops or resets it in time.
 func (a *arena) deadline(what string) *time.Timer {
 	return time.AfterFunc(longest, func() { a.overdue.Store(&what) })
 }

@@ -61,6 +61,7 @@ func (p *program) do(r *calls.Row, a calls.Args) (calls.Result, error) {
 		what = fmt.Sprint(a.On || got.Allowed)
 	}
 	p.last = fmt.Sprintf("%.5f..%.5f mount %d: %s %s", begun.Seconds(), time.Since(p.born).Seconds(), p.mount+1, r.Name, what)
+	p.progress()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.trace = append(p.trace, "  "+p.last+"\n")

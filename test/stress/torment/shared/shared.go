@@ -42,19 +42,20 @@ type file struct {
 	programs []*program
 	born     time.Time
 	over     atomic.Bool
+	progress func()
 
 	mu    sync.Mutex
 	trace []string
 }
 
 // Run creates a file, tests it with the named workload, and removes it. mounts has its path on each mount, of which the
-// first must be writable. Run returns the number of calls.
-func Run(name string, mounts []calls.Mount, rows calls.Selection, seed uint64) (int, error) {
+// first must be writable. It calls progress after each call on the file, and returns their number.
+func Run(name string, mounts []calls.Mount, rows calls.Selection, seed uint64, progress func()) (int, error) {
 	if workloads[name] == nil {
 		return 0, fmt.Errorf("%q is none of %s", name, Workloads)
 	}
 	random := rand.New(rand.NewPCG(seed, uint64(strings.Index(Workloads, name))))
-	f := &file{mounts: mounts, rows: rows.Sample(random), born: time.Now()}
+	f := &file{mounts: mounts, rows: rows.Sample(random), born: time.Now(), progress: progress}
 	w := workloads[name](f, random)
 	err := f.open(random)
 	if err == nil {
