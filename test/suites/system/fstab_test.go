@@ -172,8 +172,8 @@ func TestLeavesLate(t *testing.T) {
 		group() { cut -d ' ' -f 5 /proc/$1/stat; }
 		child() { sed -n "s/^\\([0-9]*\\) ([^)]*) . $1 .*/\\1/p" /proc/[0-9]*/stat 2>/dev/null || true; }
 		` + program + ` mount -o retry=1 /mnt/varve & parent=$!
-		until child=$(child $parent); [ -n "$child" ]; do sleep 0.02; done
-		until [ "$(readlink /proc/$child/exe)" = ` + program + ` ]; do sleep 0.02; done
+		# Before the worker, Go starts a short-lived child with one thread, to probe the kernel.
+		until child=$(child $parent); [ -n "$child" ] && [ $(ls "/proc/$child/task" 2>/dev/null | wc -l) -gt 1 ]; do sleep 0.02; done
 		[ $(group $child) = $(group $parent) ]
 		kill $child; ! wait $parent`)
 	a.daemon("master")
