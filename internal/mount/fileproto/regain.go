@@ -38,7 +38,7 @@ func (f *Inode) regain() {
 		return
 	}
 	f.owner.Observe(Deciding, err)
-	undoes := f.overtaken(&reply) && f.differs(sets, &reply.Attr)
+	undoes := f.overtaken(&reply, req.Changed) && f.differs(sets, &reply.Attr)
 	switch {
 	case Gone(err):
 		f.Free()
@@ -67,10 +67,11 @@ func (f *Inode) regain() {
 }
 
 // overtaken reports whether another mount may have changed the file since W was lost. The master can tell that only within
-// one session. For changes of an earlier session, any new generation of the inode counts.
-func (f *Inode) overtaken(reply *wire.AttrReply) bool {
+// one session. For changes of an earlier session, a new generation of the inode counts, unless the ctime is still from
+// before the last change here: this mount's unanswered Commit, or the recovery of its lease, makes one, too.
+func (f *Inode) overtaken(reply *wire.AttrReply, changed int64) bool {
 	ended := f.data.LastChange() < f.m.sessionStart.Load()
-	return reply.Overtaken || ended && (reply.Attr.Gen != f.attr.Gen || f.data.SawNewGen())
+	return reply.Overtaken || ended && (reply.Attr.Gen != f.attr.Gen || f.data.SawNewGen()) && reply.Attr.Ctime > changed
 }
 
 // differs reports whether the master has other values for the attributes that were set here.
