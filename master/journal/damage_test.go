@@ -187,7 +187,7 @@ func TestDamagedOlderFile(t *testing.T) {
 	}
 	s := scanFile(b, 1)
 	last := s.frames[len(s.frames)-1]
-	b[last.off+frameHead+3] ^= 1
+	b[last.off+frameHead-1] ^= 1 // in the header, since a frame may have no records
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
