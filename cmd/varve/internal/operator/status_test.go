@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	stdjson "encoding/json"
 	"strings"
 	"testing"
 
@@ -87,7 +88,7 @@ func TestStatusOfOddNames(t *testing.T) {
 		t.Errorf("got %q", out.String())
 	}
 	b, err := json.Marshal(st)
-	if err != nil || !bytes.Contains(b, []byte(`"\u001b[2J\nx\udcff"`)) || bytes.ContainsAny(b, "\x1b\xff") {
+	if err != nil || !stdjson.Valid(b) || !bytes.Contains(b, []byte(`"\u001b[2J\nx\udcff"`)) || bytes.ContainsAny(b, "\x1b\xff") {
 		t.Errorf("got %q, %v", b, err)
 	}
 }
