@@ -83,7 +83,7 @@ func unmount(server mounted, again <-chan struct{}, log *slog.Logger) {
 	}
 	log.Warn("ending the mount under the programs that use it", "dir", server.Dir(), "err", err)
 	if err := server.Abort(); err != nil {
-		log.Error("the mount may not break its connection, and serves on until no program or mount namespace has it; "+
+		log.Error("ending the mount by force has failed, so it may serve on until no program or mount namespace has it; "+
 			"an ordinary user's mount needs fusectl on /sys/fs/fuse/connections for that", "dir", server.Dir(), "err", err)
 	}
 }
