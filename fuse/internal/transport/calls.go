@@ -321,6 +321,12 @@ func (w *Calls) watch(r *Request) {
 // lookAround looks at all that are watched, as long as there are any.
 func (w *Calls) lookAround() {
 	w.looking.Store(false)
+	w.round()
+	w.each(w.watch)
+}
+
+// round looks once at the watched requests that are due.
+func (w *Calls) round() {
 	var list []*Request
 	w.each(func(r *Request) {
 		if r.watched() && r.due() {
@@ -328,7 +334,6 @@ func (w *Calls) lookAround() {
 		}
 	})
 	w.look(list)
-	w.each(w.watch)
 }
 
 // look looks at the threads of requests and gives up those of the killed.

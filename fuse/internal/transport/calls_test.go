@@ -196,17 +196,25 @@ func TestExitIsNotKept(t *testing.T) {
 func TestUnseenAreGivenUpLate(t *testing.T) {
 	for opcode, want := range map[uint32]gofuse.Status{abi.OpLookup: gofuse.EINTR, abi.OpWrite: gofuse.EIO} {
 		f := newWaits()
+		f.calls.looking.Store(true) // no timer adds rounds to those of the test
 		f.set(0, proc.Unseen)
 		r, interrupt := f.request(2, 0)
 		other, _ := f.request(4, 0)
 		r.opcode, other.opcode = opcode, opcode
 		r.Waits()
 		other.Waits()
-		for interrupt(); len(f.answered) == 0 && f.looked() < 10*unseenPatience; {
-			f.calls.lookAround()
+		interrupt()
+		for range unseenPatience {
+			f.calls.round()
 		}
-		if f.looked() < unseenPatience || len(f.answered) != 1 || f.code != want || !over(r) || over(other) {
-			t.Errorf("opcode %d: %d answers with %v after %d looks", opcode, len(f.answered), f.code, f.looked())
+		if len(f.answered) != 0 || over(r) {
+			t.Fatalf("opcode %d: given up early", opcode)
+		}
+		for range 2 { // the handler gets one round to answer by itself
+			f.calls.round()
+		}
+		if len(f.answered) != 1 || f.code != want || !over(r) || over(other) {
+			t.Errorf("opcode %d: %d answers with %v", opcode, len(f.answered), f.code)
 		}
 	}
 }
