@@ -123,13 +123,7 @@ func oldModeAfterAnOutage(t *testing.T, keep time.Duration) {
 		read(t, theirs, 0, 10)
 		noError(t, theirs.Close())
 	} else {
-		tool, err := admin.Dial(bg, b.cfg.Masters, testKey)
-		noError(t, err)
-		defer tool.Close()
-		eventually(t, "the session is over", func() bool {
-			s, err := tool.Status(bg)
-			return err == nil && len(s.Mounts) == 1
-		})
+		awaitOnlySession(t, b)
 	}
 	p.heal()
 	noError(t, <-answered)
@@ -152,9 +146,25 @@ func oldModeAfterAnOutage(t *testing.T, keep time.Duration) {
 	}
 }
 
+// awaitOnlySession waits until the master has ended all sessions but that of c.
+func awaitOnlySession(t *testing.T, c *Client) {
+	tool, err := admin.Dial(bg, c.cfg.Masters, testKey)
+	noError(t, err)
+	defer tool.Close()
+	eventually(t, "the session is over", func() bool {
+		s, err := tool.Status(bg)
+		return err == nil && len(s.Mounts) == 1
+	})
+}
+
 // An old write does not undo that of another mount which has put the mtime back. A read or a chmod costs it nothing.
 func TestOldWriteAfterAnOutage(t *testing.T) {
-	a, b, p := mountsForAnOutage(t)
+	t.Run("the session is kept", func(t *testing.T) { oldWriteAfterAnOutage(t, 0) })
+	t.Run("the session ends", func(t *testing.T) { oldWriteAfterAnOutage(t, 3*time.Second) })
+}
+
+func oldWriteAfterAnOutage(t *testing.T, keep time.Duration) {
+	a, b, p := mountsWithSessionKeep(t, keep)
 	const mtime = 1e18
 	backdate := func(c *Client, f *File) {
 		_, err := c.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMtime, Mtime: mtime})
@@ -171,7 +181,9 @@ func TestOldWriteAfterAnOutage(t *testing.T) {
 		defer f.Close()
 		write(t, f, []byte("one"), 0)
 	}
-	p.part(true)
+	if p.part(true); keep != 0 {
+		awaitOnlySession(t, b)
+	}
 	theirs, reader := open(t, b, "changed"), open(t, b, "seen")
 	defer theirs.Close()
 	defer reader.Close()

@@ -73,7 +73,6 @@ func (o sessionOwner) describe(open *wire.SessionOpen, nodes []*node) {
 
 // Began starts the intent log of a new session.
 func (o sessionOwner) Began(id uint64, cluster string) {
-	o.c.proto.SessionBegan()
 	o.c.async.begin(id, cluster)
 }
 

@@ -199,6 +199,7 @@ func (s *succession) postpones(m *wire.Recall) bool {
 
 // opened is session.Config.Opened.
 func (c *Client) opened(reply *wire.SessionReply) {
+	c.proto.SessionOpened(reply.Session)
 	if reply.Forked {
 		c.async.disown()
 	}

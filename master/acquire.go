@@ -188,10 +188,7 @@ func (l *loop) acquired(q *request, m *wire.Acquire) {
 		}
 	}
 	reply.Unchanged = l.caps.Unchanged(q.s.id, &reply.Attr)
-	op := state.AsyncOp{Seq: math.MaxUint64, Time: m.Changed}
-	if overtaken := q.s.overtakenSince(l, op); overtaken != nil {
-		reply.Overtaken, reply.Written = overtaken(m.Ino), state.WrittenSince(l.st, q.s.id, op, m.Ino)
-	}
+	reply.Overtaken, reply.Written = q.s.changedSince(l, m)
 	l.reply(q, reply)
 }
 

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -30,6 +31,20 @@ func (c *change) checkOvertaken() error {
 		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
 	}
 	return nil
+}
+
+// changedSince reports whether another mount has changed the file of an Acquire, and its bytes, since this mount lost W.
+// An ended session whose outage is not known counts as overtaken.
+func (s *session) changedSince(l *loop, m *wire.Acquire) (overtaken, written bool) {
+	op := state.AsyncOp{Seq: math.MaxUint64, Time: m.Changed}
+	id, test := s.id, s.overtakenSince(l, op)
+	if m.Ended != 0 {
+		id, test = m.Ended, state.OvertakenSince(l.st, m.Ended, op)
+	}
+	if test == nil {
+		return m.Ended != 0, false
+	}
+	return test(m.Ino), state.WrittenSince(l.st, id, op, m.Ino)
 }
 
 // overtakenSince returns the test of whether others have changed an inode after the session made op and then expired.

@@ -210,6 +210,8 @@ type Acquire struct {
 	IfFree bool
 	// Changed is when the mount has last changed the file before it lost W, or 0. With the feature Release7.
 	Changed int64
+	// Ended is the session in which it did so, if that has ended. With the feature Release7.
+	Ended uint64
 }
 
 func (*Acquire) Kind() Kind { return KindAcquire }
@@ -224,6 +226,7 @@ func (m *Acquire) Fields(c *codec.Codec) {
 	}
 	if has(c, Release7) {
 		c.I64(&m.Changed)
+		c.U64(&m.Ended)
 	}
 }
 

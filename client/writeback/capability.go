@@ -56,13 +56,6 @@ func (f *File) LostLock() { f.unlocked = f.stranded && !f.Secured() }
 // not show that.
 func (f *File) Overwritten() { f.overwritten = true }
 
-// NoteNewGen notes that the master has shown another generation of the inode than the mount knew. A file whose Commit
-// is unanswered may yet turn out to be stranded.
-func (f *File) NoteNewGen() { f.newGen = f.stranded || f.Setting() }
-
-// SawNewGen reports whether NoteNewGen was called since W was lost.
-func (f *File) SawNewGen() bool { return f.newGen }
-
 // Stranded says whether W was lost with unwritten data, which can only be written when it comes back.
 func (f *File) Stranded() bool { return f.stranded }
 
@@ -134,7 +127,7 @@ func (f *File) DeniedW(refusal error) {
 
 // unstrand has stranded data written, or gives it up if there is a reason.
 func (f *File) unstrand(why string) {
-	f.stranded, f.blind, f.unlocked, f.overwritten, f.newGen = false, false, false, false, false
+	f.stranded, f.blind, f.unlocked, f.overwritten = false, false, false, false
 	f.say(Wake)
 	if why != "" {
 		f.forfeit(why)

@@ -150,7 +150,6 @@ func (f *File) Committed(now int64, m *wire.CommitFile, err error) {
 		f.LostW()
 		f.found = append(f.found, wire.Note{Size: m.Size, Mtime: m.Mtime}) // its session may have ended behind it
 	}
-	f.newGen = f.newGen && f.stranded
 }
 
 // Told notes what the master has now: size and time of writing by its answer, and the chunks that

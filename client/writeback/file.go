@@ -104,7 +104,6 @@ type File struct {
 	stranded    bool                 // W was lost with unwritten data
 	blind       bool                 // and what others have done since cannot be told
 	overwritten bool                 // and another mount has written the file since
-	newGen      bool                 // and the master has shown a new generation of the inode
 	unlocked    bool                 // and so was an advisory lock on the file
 	forgot      map[uint32]chunk.ID  // by index: the chunk whose use was forgotten under an open lease: see forgetUse
 	losses      int                  // how often W was lost

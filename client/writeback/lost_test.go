@@ -331,23 +331,6 @@ func TestCommitWithoutAnswer(t *testing.T) {
 	}
 }
 
-// TestNewGenBesideCommit: a new generation counts against a chmod whose Commit is refused afterwards, and not against a
-// later chmod if that Commit succeeds.
-func TestNewGenBesideCommit(t *testing.T) {
-	for _, answer := range []error{status.NoLease, nil} {
-		f := fileForTest()
-		f.Set(1, wire.SetMode, false, 1)
-		f.Claim()
-		m := &wire.CommitFile{}
-		f.Compose(2, CommitNews, false, m)
-		f.LostW()
-		f.NoteNewGen()
-		if f.Committed(3, m, answer); f.SawNewGen() != (answer != nil) {
-			t.Errorf("after the answer %v the new generation counts: %v", answer, f.SawNewGen())
-		}
-	}
-}
-
 // TestNoteOfAForgottenChunk: the master may find a note of a lease that the mount has given up long before it lost W.
 func TestNoteOfAForgottenChunk(t *testing.T) {
 	f, w := leased(100)

@@ -18,14 +18,14 @@ func (o *SessionOpen) apply(s *State, e *Entry, r *Result) {
 	}})
 }
 
-func (o *SessionClose) apply(s *State, _ *Entry, r *Result) {
+func (o *SessionClose) apply(s *State, e *Entry, r *Result) {
 	i := slices.IndexFunc(s.sessions, func(ses *session) bool { return ses.info.ID == o.ID })
 	if i < 0 {
 		r.Code = status.Stale
 		return
 	}
 	s.unreserve(s.sessions[i])
-	s.mounts.closed(o.ID)
+	s.mounts.closed(o.ID, e.Time)
 	s.commands.drop(o.ID, func(*Command) bool { return true })
 	s.sessions = slices.Delete(s.sessions, i, i+1)
 	for _, slot := range s.orphanSlots() {

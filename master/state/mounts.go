@@ -40,13 +40,13 @@ func (t *mountTables) tables() []named {
 	}
 }
 
-func (t *mountTables) closed(session uint64) {
+func (t *mountTables) closed(session uint64, now int64) {
+	t.outages.end(session, t.lost.get(session)&LostLease != 0, now)
 	t.expired.drop(session)
 	t.returned.drop(session)
 	t.lost.drop(session)
 	t.roots.drop(session)
 	t.summaries.drop(session)
-	t.outages.drop(session)
 }
 
 // SessionExpiry notes that the lease of a session has run out, or that its mount is back. An expired session uses no

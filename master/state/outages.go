@@ -3,7 +3,9 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
@@ -12,10 +14,13 @@ import (
 // A mount whose session has expired may still have async operations to send. They must not undo what others have done
 // since, and the hosts' clocks cannot tell what that is.
 //
-// So the state has a logical clock, which advances at each expiry. While a session that has expired exists, each change
-// of an inode stores that clock in the high bits of the inode's Attr.Gen. This is its version, which it shares with
-// other inodes (traits.go). A version from the expiry on means a later change. The mount's own changes get values of
-// the clock that no other change gets, so they count for other sessions and not for this one.
+// So the state has a logical clock, which advances at each expiry. While the state has an outage, each change of an
+// inode stores that clock in the high bits of the inode's Attr.Gen. This is its version, which it shares with other
+// inodes (traits.go). A version from the expiry on means a later change. The mount's own changes get values of the
+// clock that no other change gets, so they count for other sessions and not for this one.
+//
+// The outages of a session that ends while it is expired stay for a day, since its mount may return with a new session
+// and the writes of the old one.
 //
 // The bit below the version says that the file's bytes have changed since the latest expiry, and not only its attributes.
 
@@ -32,6 +37,9 @@ const (
 	maxOutages     = 8 // of one session
 	maxOwnVersions = 8 // of one outage
 )
+
+// endedKeep is how long the outages of an ended session are kept, at least.
+const endedKeep = int64(24 * time.Hour)
 
 // AsyncOp places an async operation among those of its mount.
 type AsyncOp struct {
@@ -105,7 +113,7 @@ type outage struct {
 	session uint64
 	from    uint32                 // the lowest version of a change after the expiry
 	own     [maxOwnVersions]uint32 // the versions of the session's own changes, the latest first; 0: unused
-	last    AsyncOp                // an operation up to this request ID, or this time, is from before the expiry
+	last    AsyncOp                // an operation up to this request ID, or this time, is from before the expiry; see end
 }
 
 // Fields encodes and decodes.
@@ -133,6 +141,22 @@ func (t *outages) of(session uint64) []outage { return t.list[t.index(session):t
 
 func (t *outages) drop(session uint64) {
 	t.list = slices.Delete(t.list, t.index(session), t.index(session+1))
+}
+
+// end notes the end of a session, and drops the outages of those that have ended long ago.
+func (t *outages) end(session uint64, expired bool, now int64) {
+	if own := t.of(session); expired && len(own) > 0 {
+		own[len(own)-1].last = AsyncOp{Seq: math.MaxUint64, Time: now}
+	} else {
+		t.drop(session)
+	}
+	old := map[uint64]bool{}
+	for _, o := range t.list {
+		if o.last.Seq == math.MaxUint64 && now-o.last.Time > endedKeep {
+			old[o.session] = true
+		}
+	}
+	t.list = slices.DeleteFunc(t.list, func(o outage) bool { return old[o.session] })
 }
 
 // begin adds an outage. A clock that has run out leaves the session without any.

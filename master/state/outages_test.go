@@ -131,6 +131,32 @@ func (h *history) compareWrites(at int, ino inode.Ino) {
 	}
 }
 
+// The outage of a session outlasts its end by a day, whatever the clock of its mount says.
+func TestOutageOfAnEndedSession(t *testing.T) {
+	s := New(0)
+	away, back := must(t, s, 0, &SessionOpen{}).Session, must(t, s, 0, &SessionOpen{}).Session
+	file := must(t, s, 0, &Make{Parent: inode.Root, Name: "f", What: inode.File}).Ino
+	for _, op := range []Op{
+		expiry(away, true, AsyncOp{}), expiry(back, true, AsyncOp{}), expiry(back, false, AsyncOp{}),
+		&SessionClose{away}, &SessionClose{back},
+	} {
+		must(t, s, 0, op)
+	}
+	ended := s.Time()
+	_, s = sections(t, s)
+	must(t, s, must(t, s, 0, &SessionOpen{}).Session, &SetAttr{Ino: file, Valid: inode.SetMode, Time: 1})
+	overtaken := OvertakenSince(s, away, AsyncOp{Seq: math.MaxUint64, Time: math.MaxInt64})
+	if !overtaken(file) || overtaken(inode.Root) || HasOutages(s, back) {
+		t.Errorf("the file is overtaken: %t, the root: %t", overtaken(file), overtaken(inode.Root))
+	}
+	for _, later := range []int64{endedKeep / 2, 2 * endedKeep} {
+		s.Apply(&Entry{Time: ended + later, Op: &SessionClose{must(t, s, 0, &SessionOpen{}).Session}})
+		if kept := HasOutages(s, away); kept != (later < endedKeep) {
+			t.Errorf("after %d ns it is kept: %t", later, kept)
+		}
+	}
+}
+
 // A clock that has run out leaves the decision to the leader, which goes by ctimes.
 func TestOutageClockRunsOut(t *testing.T) {
 	s := New(0)

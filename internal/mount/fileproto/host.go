@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/client/writeback"
@@ -22,11 +21,38 @@ type Mount struct {
 	Patience int64 // ns for which an fsync keeps retrying after routinePasses passes
 	Disabled optim.Set
 
-	sessionStart atomic.Int64 // by Host.Now
+	mu      sync.Mutex
+	session uint64
+	former  []endedSession // oldest first
 }
 
-// SessionBegan notes that the master has opened a new session for the mount.
-func (m *Mount) SessionBegan() { m.sessionStart.Store(m.Host.Now()) }
+// endedSession is a session that the master has ended, and when the next one began.
+type endedSession struct {
+	id uint64
+	at int64 // by Host.Now
+}
+
+// SessionOpened notes the session that the master has opened or resumed for the mount.
+func (m *Mount) SessionOpened(id uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.session != 0 && m.session != id {
+		m.former = append(m.former, endedSession{m.session, m.Host.Now()})
+	}
+	m.session = id
+}
+
+// endedSince returns the session that the mount had at a time, or 0 if it still has that one.
+func (m *Mount) endedSince(at int64) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.former {
+		if at <= s.at {
+			return s.id
+		}
+	}
+	return 0
+}
 
 func (m *Mount) ended() bool { return m.Life.Err() != nil }
 

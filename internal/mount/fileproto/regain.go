@@ -20,6 +20,7 @@ func (f *Inode) regain() {
 	losses := 0
 	req := &wire.Acquire{Ino: f.ino, Rights: inode.W, Attempt: f.owner.Attempt(true)}
 	req.Changed = f.m.Host.Wall() - (f.m.Host.Now() - d.LastChange())
+	req.Ended = f.m.endedSince(d.LastChange())
 	sets, _ := d.Local()
 	err := f.call(life, req, &reply, func(k Call, err error) {
 		if err != nil {
@@ -38,7 +39,7 @@ func (f *Inode) regain() {
 		return
 	}
 	f.owner.Observe(Deciding, err)
-	undoes := f.overtaken(&reply, req.Changed) && f.differs(sets, &reply.Attr)
+	undoes := reply.Overtaken && f.differs(sets, &reply.Attr)
 	switch {
 	case Gone(err):
 		f.Free()
@@ -50,6 +51,7 @@ func (f *Inode) regain() {
 	case !f.caps.May(inode.W) || reply.Rights&inode.W == 0: // the answer to a revocation does not wait for this file
 		f.awaitRetry(life, answers, retryMost)
 	case !f.caps.Fresh(num) || losses != d.Losses(): // W came with another reply: other mounts may have written before
+	case req.Ended != f.m.endedSince(d.LastChange()): // the session has ended during the call
 	case *f.known && reply.Attr.Gen < f.attr.Gen, d.Setting(): // the answer to another change has come since, or is due
 		f.awaitRetry(life, answers, retryMost)
 	case f.regained(&reply, there):
@@ -64,14 +66,6 @@ func (f *Inode) regain() {
 		f.attr.Version = 0
 		f.life.Learn(f.attr)
 	}
-}
-
-// overtaken reports whether another mount may have changed the file since W was lost. The master can tell that only within
-// one session. For changes of an earlier session, a new generation of the inode counts, unless the ctime is still from
-// before the last change here: this mount's unanswered Commit, or the recovery of its lease, makes one, too.
-func (f *Inode) overtaken(reply *wire.AttrReply, changed int64) bool {
-	ended := f.data.LastChange() < f.m.sessionStart.Load()
-	return reply.Overtaken || ended && (reply.Attr.Gen != f.attr.Gen || f.data.SawNewGen()) && reply.Attr.Ctime > changed
 }
 
 // differs reports whether the master has other values for the attributes that were set here.

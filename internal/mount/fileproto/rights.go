@@ -128,9 +128,6 @@ func (f *Inode) learn(a *inode.Attr) {
 	*f.known, *attr = true, *a
 	attr.Version = 0 // local changes would outdate it
 	if d := f.data; d != nil {
-		if a.Gen != local.Gen {
-			d.NoteNewGen()
-		}
 		if !shown && !f.holdsW() && f.share == nil { // a reader may come before regain, which decides if W was shared
 			d.Supersede(&local, a)
 		}

@@ -206,9 +206,7 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 // attach takes over the answer to a SessionOpen.
 func (m *mount) attach(open *wire.SessionOpen, reply *wire.SessionReply, sent seed.Nanos) reconnect.Outcome {
 	o := m.ses.Opened(reply, nil)
-	if o.Began {
-		m.proto.SessionBegan()
-	}
+	m.proto.SessionOpened(reply.Session)
 	if m.connected = m.ses.Mark(); o.Began && m.async.queue != nil {
 		m.async.begin(reply.Session)
 	}
