@@ -204,6 +204,38 @@ func oldWriteAfterAnOutage(t *testing.T, keep time.Duration) {
 	}
 }
 
+// What a mount has written after its return is no other mount's change when it is cut off again.
+func TestSecondOutageAfterASessionHasEnded(t *testing.T) {
+	a, b, p := mountsWithSessionKeep(t, 3*time.Second)
+	f := create(t, a, "f")
+	defer f.Close()
+	write(t, f, []byte("old"), 0)
+	noError(t, f.Sync(bg, false), a.async.drain(bg))
+	write(t, f, []byte("new"), 0)
+	_, err := a.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: 0o600})
+	noError(t, err)
+	p.part(true)
+	awaitOnlySession(t, b)
+	p.heal()
+	_, err = a.Lookup(bg, a.Root(), "f") // waits for the new session
+	noError(t, err)
+	f.n.mu.Lock()
+	err = f.n.proto.FlushDurable(bg)
+	f.n.mu.Unlock()
+	noError(t, err)
+
+	p.part(true)
+	theirs := open(t, b, "f")
+	defer theirs.Close()
+	read(t, theirs, 0, 10)
+	p.heal()
+	noError(t, f.Sync(bg, false))
+	got, err := b.GetAttr(bg, f.Ino())
+	if data := read(t, theirs, 0, 10); err != nil || got.Attr.Mode != 0o600 || string(data) != "new" {
+		t.Errorf("the file has %q and mode %o: %v", data, got.Attr.Mode, err)
+	}
+}
+
 // The mount has queued "mv tmp x; mkdir tmp; mv tmp y". The first is refused, so the last must not move the old tmp.
 func TestOldRenamesAfterAnOutage(t *testing.T) {
 	a, b, p := mountsForAnOutage(t)

@@ -269,8 +269,11 @@ func (f *File) TakeSets() (intents []int, times bool) {
 	return intents, f.news != none
 }
 
-// LastChange is the time of the last Changed.
+// LastChange is the time of the last Changed or Reaffirm.
 func (f *File) LastChange() int64 { return f.lastChange }
+
+// Reaffirm makes the unsent changes count as made now: the master has found that no other mount has overtaken them.
+func (f *File) Reaffirm(now int64) { f.lastChange = now }
 
 // DropSets forgets the attributes that were set here, as a failure, and returns which they were. kill: the Commit still
 // clears suid, sgid and capabilities.

@@ -55,6 +55,7 @@ func (f *Inode) regain() {
 	case *f.known && reply.Attr.Gen < f.attr.Gen, d.Setting(): // the answer to another change has come since, or is due
 		f.awaitRetry(life, answers, retryMost)
 	case f.regained(&reply, there):
+		d.Reaffirm(f.m.Host.Now())
 		if undoes {
 			f.dropSets(&reply.Attr)
 		}
