@@ -343,11 +343,13 @@ fuzz:
 	  echo "$$pkg $$target"; $(GOTEST) -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(TIME) $$pkg || exit 1; \
 	done
 
+# Go's cache shares the analysis of a package only between runs with the same flags, so only the rings get another.
 lint:
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo 'run gofmt -w on these files'; exit 1; }
 	$(GO) vet -trimpath ./...
-	$(GO) vet -trimpath -unsafeptr=false -tags $(TAGS) ./...
-	$(GO) -C csi vet -trimpath -unsafeptr=false -tags $(TAGS) ./...
+	$(GO) vet -trimpath -tags $(TAGS) $$($(GO) list -tags $(TAGS) ./... | grep -v /engine/uring$$)
+	$(GO) vet -trimpath -tags $(TAGS) -unsafeptr=false ./engine/uring
+	$(GO) -C csi vet -trimpath -tags $(TAGS) ./...
 
 # The performance suite; BENCHMARKS.md tells what the figures mean.
 bench: needs build

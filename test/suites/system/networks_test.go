@@ -172,7 +172,7 @@ func TestClientOutsideTheServersNetwork(t *testing.T) {
 // chunkservers that also sets a cluster network, and in the end the chains of an old mount use it.
 func TestUpgradeToClusterNetwork(t *testing.T) {
 	n := newTwoNetworks(t, 3)
-	_, released := testbed.Released(t, "0.5.0")
+	_, released := testbed.Released(t, testbed.ReleasesSince("0.5.0")[0])
 	voters := fmt.Sprintf("--voters=1=%s1:9419,2=%[1]s2:9419,3=%[1]s3:9419", publicNet)
 	masters := fmt.Sprintf("--masters=%s1,%[1]s2", publicNet)
 	daemons := []struct { // in the order of the upgrade
