@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
@@ -38,8 +37,8 @@ const (
 	maxOwnVersions = 8 // of one outage
 )
 
-// endedKeep is how long the outages of an ended session are kept, at least.
-const endedKeep = int64(24 * time.Hour)
+// endedKeep is for how many nanoseconds the outages of an ended session are kept, at least.
+const endedKeep int64 = 24 * 3600 * 1e9
 
 // AsyncOp places an async operation among those of its mount.
 type AsyncOp struct {
