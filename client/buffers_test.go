@@ -52,7 +52,7 @@ func TestSlowLineBoundsTheBuffer(t *testing.T) {
 	fill := func(m *fileMemory) int64 {
 		ctx, cancel := context.WithCancel(bg)
 		cancel()
-		for m.used < 256<<20 && m.pace(ctx, blockSize) == nil {
+		for m.used < 256<<20 && m.pace(ctx, blockSize, nil) == nil {
 			b.add(m, blockSize)
 			m.paced(blockSize)
 		}

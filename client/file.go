@@ -205,8 +205,9 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		return 0, status.TooBig
 	}
 	urgent := false
-	if flags.PartOf != nil {
-		urgent = f.n.beginPart(flags.PartOf)
+	var hurry func() bool
+	if call := flags.PartOf; call != nil {
+		urgent, hurry = f.n.beginPart(call), func() bool { return f.n.pausePart(call) }
 		defer f.n.endPart()
 	}
 	if f.outlived(flags) {
@@ -216,7 +217,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		return 0, err
 	}
 	if !urgent && f.split.timer.Load() == nil { // the second part of a write follows the first at once
-		if err := f.memory.pace(ctx, int64(len(p))); err != nil {
+		if err := f.memory.pace(ctx, int64(len(p)), hurry); err != nil {
 			return 0, err
 		}
 		defer f.memory.paced(int64(len(p)))
@@ -370,6 +371,10 @@ func (f *File) Flush(ctx context.Context) error {
 			n.sendSoon()
 		}
 		return f.failure(ctx)
+	}
+	if d := n.data; d != nil {
+		d.flushing++
+		defer func() { d.flushing-- }()
 	}
 	if err := n.flush(ctx); err != nil {
 		return err

@@ -17,11 +17,11 @@ import (
 
 // Other mounts look at a file that is being written, open it and read its end, while W and the leases stay with the writer.
 
-// glimpse is fileproto.Inode.Glimpse. A file counts as closed from close(2) on, which has sent its bytes: the kernel
-// reports the end of the descriptor only later. mu is held.
+// glimpse is fileproto.Inode.Glimpse. A file counts as closed once close(2) has sent its bytes, which takes
+// seconds on a slow line. The kernel reports the end of the descriptor only later. mu is held.
 func (n *node) glimpse() (wire.Glimpsed, bool) {
 	g, ok := n.proto.Glimpse()
-	return g, ok && n.unflushed()
+	return g, ok && (n.unflushed() || n.data.flushing > 0 || n.data.memory.waiting.Load() > 0)
 }
 
 // serveGlimpse answers wire.Glimpse, on the read goroutine.

@@ -77,13 +77,13 @@ func (b *budget) carries(m *fileMemory, size int64) bool {
 }
 
 // pace returns when the line has room for a write, which paced must follow. The caller holds no lock and no use of a
-// capability.
-func (m *fileMemory) pace(ctx context.Context, size int64) error {
+// capability. hurry, unless nil, is asked at each tick of the wait, without a lock, and ends the wait if it says so.
+func (m *fileMemory) pace(ctx context.Context, size int64, hurry func() bool) error {
 	b := m.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.carries(m, size) {
-		if err := m.awaitLine(ctx, size); err != nil {
+		if err := m.awaitLine(ctx, size, hurry); err != nil {
 			return err
 		}
 	}
@@ -92,7 +92,7 @@ func (m *fileMemory) pace(ctx context.Context, size int64) error {
 }
 
 // awaitLine is pace for a write that has to wait. budget.mu is held before and after.
-func (m *fileMemory) awaitLine(ctx context.Context, size int64) (err error) {
+func (m *fileMemory) awaitLine(ctx context.Context, size int64, hurry func() bool) (err error) {
 	b := m.budget
 	m.waiting.Add(1)
 	defer m.waiting.Add(-1)
@@ -114,7 +114,10 @@ func (m *fileMemory) awaitLine(ctx context.Context, size int64) (err error) {
 		case <-b.over:
 			err = status.Errorf(status.Closed, "the client is closed")
 		}
-		b.mu.Lock()
+		hurried := ticks > 0 && hurry != nil && hurry()
+		if b.mu.Lock(); hurried {
+			return nil
+		}
 		if silent += ticks; b.gauge.Idle() {
 			idle += ticks
 		}

@@ -19,6 +19,13 @@ func (n *node) beginPart(call Syscall) (urgent bool) {
 	return n.proto.BeginPart(call)
 }
 
+// pausePart is for a part that waits for the line, and reports whether another client waits for it by now.
+func (n *node) pausePart(call Syscall) (urgent bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.proto.PausePart(call)
+}
+
 func (n *node) endPart() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

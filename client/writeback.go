@@ -46,7 +46,8 @@ type fileData struct {
 	memory  fileMemory
 	sending chan struct{} // an element for each stripe that is being sent; made with the first
 
-	invalidations int // that the kernel has not finished
+	invalidations int32 // that the kernel has not finished
+	flushing      int32 // calls of File.Flush that wait for the chunkservers
 }
 
 // file returns the data of n. mu is held.

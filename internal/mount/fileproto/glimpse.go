@@ -7,14 +7,15 @@ import (
 
 // Glimpse answers a wire.Glimpse, which shows size and times to other mounts while this mount keeps W and its chunk
 // leases. ok is false unless a program is writing the file, and has changed only its data. If ok is false the master
-// revokes W, which costs little for a closed or idle file, and lets the other mounts cache it.
+// revokes W, which costs little for a closed or idle file, and lets the other mounts cache it. A file
+// whose next write waits for the line is not idle, although all its earlier ones may be committed.
 func (f *Inode) Glimpse() (g wire.Glimpsed, ok bool) {
 	p, d := f.owner.Presence(), f.data
 	if !f.writing() || f.caps.Barred() || f.caps.Used(inode.W) || p.Closed || f.Async.Any() || d == nil {
 		return g, false
 	}
 	// Blocks is an estimate until a Commit has counted the holes. Mounts that share W always have some, and wait for chunks.
-	if !f.caps.Shared() && (!d.Pending() || d.MayHoleAny()) {
+	if !f.caps.Shared() && (!d.Pending() && !p.Paced || d.MayHoleAny()) {
 		return g, false
 	}
 	sets, kill := d.Local()

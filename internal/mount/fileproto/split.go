@@ -51,6 +51,16 @@ func (f *Inode) BeginPart(call Syscall) (urgent bool) {
 	return s.wanted > 0
 }
 
+// PausePart is called now and then while a part waits for the line, before it has asked for W. It is BeginPart for the
+// revocations that have arrived meanwhile.
+func (f *Inode) PausePart(call Syscall) (urgent bool) {
+	if f.split.wanted == 0 {
+		return false
+	}
+	f.EndPart()
+	return f.BeginPart(call)
+}
+
 // yieldBetweenCalls lets waiting revocations begin if the new part is known to be the first of its system call.
 func (f *Inode) yieldBetweenCalls(s *split, call Syscall) {
 	if s.call != nil {
