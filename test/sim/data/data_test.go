@@ -71,7 +71,7 @@ func TestSeeds(t *testing.T) {
 				}
 			}
 			for path, n := range sum.Lives {
-				if kind.name == "lives" && runs >= kind.seeds && n < runs/2 {
+				if kind.name == "lives" && runs >= kind.seeds && n < runs/4 {
 					t.Errorf("%d seeds with only %d of these: %s", runs, n, lifePaths[path])
 				}
 			}
