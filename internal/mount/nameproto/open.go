@@ -32,6 +32,12 @@ func (n *Inode) AwaitOpenable(ctx context.Context) error {
 // awaitSettled waits until the mount has R, and no request in flight says that the inode is closed.
 func (n *Inode) awaitSettled(ctx context.Context) error {
 	for {
+		for n.Life().Closing() { // without a use of R, whose end would wake the other opens that wait here
+			n.m.Host.SendAsync() // the removal of another of its names may be queued
+			if err := n.Wait(ctx); err != nil {
+				return err
+			}
+		}
 		if !n.Caps().Shared() || n.Phase(inode.S) != caps.Lent { // R would end a shared W, which does as well
 			if err := n.Enter(ctx, inode.R); err != nil {
 				return err
@@ -40,10 +46,6 @@ func (n *Inode) awaitSettled(ctx context.Context) error {
 		}
 		if !n.Life().Closing() {
 			return nil
-		}
-		n.m.Host.SendAsync() // the removal of another of its names may be queued
-		if err := n.Wait(ctx); err != nil {
-			return err
 		}
 	}
 }

@@ -210,3 +210,20 @@ func TestNamesFollowTheirBytes(t *testing.T) {
 		w.require(w.stats.Lives[deferredOps] == 3, "three operations were deferred")
 	})
 }
+
+// Two opens wait for the answer to a removal. If they woke each other, no time would pass.
+func TestTwoOpensDuringARemoval(t *testing.T) {
+	playLives(t, false, func(w *world, a, _ *file) {
+		a.step(func() {
+			f := a.unwritten("n1")
+			a.link("n2", f.ino, false)
+			f.close()
+			w.plan.log = 20 * seed.Ms
+			a.m.Go(func() { a.unlink("n1", false) })
+			w.Sleep(seed.Ms)
+			w.require(f.life.Closing(), "the removal is in flight")
+			a.m.Go(func() { w.must("open", a.m.file(f.ino).proto.AwaitOpenable(forever)) })
+			w.must("open", f.proto.AwaitOpenable(forever))
+		})
+	})
+}
