@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -82,7 +83,11 @@ func (p *Placement) Warm(now int64, id chunk.Server, copies map[chunk.ID]chunk.V
 // Warming takes in up to n copies; false: there is none left.
 func (p *Placement) Warming(n int) bool {
 	for len(p.warm) > 0 {
-		for id := range p.warm[0].copies {
+		ids := maps.Keys(p.warm[0].copies)
+		if len(p.warm[0].copies) <= n { // as in a simulation, which must take the same course each time
+			ids = slices.Values(slices.Sorted(ids))
+		}
+		for id := range ids {
 			if n <= 0 {
 				return true
 			}
