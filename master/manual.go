@@ -120,8 +120,8 @@ type Holding struct {
 func (m *Manual) Holdings(session uint64) (list []Holding) {
 	l := m.l
 	l.caps.Each(0, math.MaxUint32, func(ino inode.Ino, id uint64, _ inode.Rights) {
-		if id == session && l.caps.Holds(ino, id) != 0 {
-			list = append(list, Holding{Ino: ino, Rights: l.caps.Holds(ino, id)})
+		if id == session && l.caps.View.Holds(ino, id) != 0 {
+			list = append(list, Holding{Ino: ino, Rights: l.caps.View.Holds(ino, id)})
 		}
 	})
 	l.locks.Each(0, math.MaxInt, func(ino inode.Ino, flock bool) {

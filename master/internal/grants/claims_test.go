@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -24,5 +25,25 @@ func TestClaimOfAFileThatHasLeftTheRoot(t *testing.T) {
 	}
 	if n := f.answer(); n != 1 || f.m.Held(f.file, a) != 0 {
 		t.Errorf("after %d revocations the mount holds %v", n, f.m.Held(f.file, a))
+	}
+}
+
+// A missing mount may still write and sync the file. A mount whose filter has it by chance must not cache the size.
+func TestNoRBesideAPresumedWriter(t *testing.T) {
+	f := newFixture(t)
+	f.mounts[a].unseen = true
+	f.m.sessions[a].summary.add(state.Listed{Ino: f.file, Rights: rw})
+	f.m.sessions[b].summary.anywhere = cacheRights
+	f.m.Confirm(b, Claims{Cached: inode.FullFilter(), Returning: true})
+	f.m.Presume([]uint64{a})
+	if holders := f.m.Holders(nil, f.file, 0, inode.R); len(holders) != 2 {
+		t.Fatalf("the holders are %+v", holders)
+	}
+	if got := f.m.Grant(b, f.file, inode.R); got != 0 {
+		t.Errorf("granted %v beside the writer", got)
+	}
+	f.m.Seize(a, f.file, 0)
+	if got := f.m.Grant(b, f.file, inode.R); got != inode.R {
+		t.Errorf("granted %v after the writer", got)
 	}
 }

@@ -30,7 +30,7 @@ func (m *Manager) GrantMade(id uint64, ino inode.Ino, want inode.Rights, req *wi
 func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, since Moment) inode.Rights {
 	s := m.sessions[id]
 	if s == nil || m.frozen(s, ino) || m.host.MarkedByOthers(ino, id) || m.Shares(id, ino) {
-		return m.table.Holds(ino, id)
+		return m.Holds(ino, id)
 	}
 	if want&inode.W != 0 {
 		m.resolve(ino)
@@ -45,7 +45,17 @@ func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, since Momen
 		m.tenures[writer{id, ino}] = tenure{since: since}
 		m.noteWriter(id, ino)
 	}
-	return m.table.Held(ino, id)
+	return m.Holds(ino, id)
+}
+
+// Holds is what a reply may tell a session that it holds on ino. A false positive of its filter leaves it a record
+// beside the W that is presumed of a missing mount. The record has it asked in revocations, but must not become a grant.
+func (m *Manager) Holds(ino inode.Ino, id uint64) inode.Rights {
+	held := m.table.Holds(ino, id)
+	if held != 0 && held&inode.W == 0 && m.table.Others(ino, id)&inode.W != 0 {
+		return 0
+	}
+	return held
 }
 
 // GrantNames grants D on a directory. Marks on the directory do not matter: they are about its attributes, and about
@@ -56,7 +66,7 @@ func (m *Manager) GrantNames(id uint64, dir inode.Ino) inode.Rights {
 		m.table.Add(dir, id, inode.D)
 		m.cover(s, dir, inode.D)
 	}
-	return m.table.Holds(dir, id)
+	return m.Holds(dir, id)
 }
 
 // aloneAfter is how many changes in a row a mount must have made in a directory before others lose what they hold on
@@ -71,13 +81,13 @@ const aloneAfter = 4
 func (m *Manager) GrantAlone(id uint64, dir inode.Ino, want bool) inode.Rights {
 	s := m.sessions[id]
 	if !want || s == nil || m.writes(id, dir) || s.TooOld(dir) || m.paused(s, dir) || m.Contended(id, dir) || m.Queued(dir) {
-		return m.table.Holds(dir, id)
+		return m.Holds(dir, id)
 	}
 	if m.resolve(dir); m.table.Others(dir, id) != 0 {
 		if m.dirs.Of(dir).InRow(id) >= aloneAfter {
 			m.RevokeOthers(nil, id, dir, caps.All)
 		}
-		return m.table.Holds(dir, id)
+		return m.Holds(dir, id)
 	}
 	return m.Grant(id, dir, caps.All)
 }
