@@ -129,14 +129,18 @@ func (l *Leases) unshareBare(c Change, at position) error {
 // renewable makes c wait until the set of a lease is known. A master that began to lead while the lease was open does
 // not know it, and a copy that was away at the grant looks like a member. So the version is raised where the writer's
 // last writes are, and nowhere else. There are none under a lease that is unused: see Repeated.
+//
+// A raise that has failed is repeated first. Otherwise the writer could not end its lease (MayEnd), and recovery would
+// cut off what it has not synced.
 func (l *Leases) renewable(c Change, id chunk.ID, last *wire.WriteSet) error {
-	if err := l.versions.busy(id); err != nil || len(l.replicas.plan.LeaseSet(id)) > 0 {
+	known := len(l.replicas.plan.LeaseSet(id)) > 0
+	if err := l.versions.busy(id); err != nil || known && !l.versions.ahead(id) {
 		return err
 	}
 	k, _ := l.host.State().Chunk(id)
 	placeable := l.versions.isUnused(&k) && (k.Fresh || len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino))
-	if placeable || !l.servers.absentees().mayHold(&k) || !l.awaitSet(c, &k, last) {
-		l.versions.raise(&wire.LeaseFail{Chunk: id, Last: last}, func(err error) {
+	if known || placeable || !l.servers.absentees().mayHold(&k) || !l.awaitSet(c, &k, last) {
+		l.versions.raise(&wire.LeaseFail{Chunk: id, Last: last, Durable: l.versions.tried[id].durable}, func(err error) {
 			if now, _ := l.host.State().Chunk(id); now.Lease != k.Lease {
 				err = nil // it has ended meanwhile: c gets another
 			}
@@ -149,7 +153,7 @@ func (l *Leases) renewable(c Change, id chunk.ID, last *wire.WriteSet) error {
 // awaitSet is Servers.Await for the set of a lease. If enough members are there, the others get only the first heartbeats
 // of the term, in which those that are alive report. That is tried once, since each failure uses up a version.
 func (l *Leases) awaitSet(c Change, k *state.ChunkInfo, last *wire.WriteSet) bool {
-	if len(membersAmong(l.replicas.likely(k.ID), k, last)) < l.writeQuorum(k.Ino) || l.versions.tried[k.ID] != 0 {
+	if len(membersAmong(l.replicas.likely(k.ID), k, last)) < l.writeQuorum(k.Ino) || l.versions.ahead(k.ID) {
 		return l.servers.Await(c)
 	}
 	until := l.begun.Add(settleBeats * l.cfg.Beat)

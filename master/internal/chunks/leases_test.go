@@ -127,12 +127,32 @@ func TestRefillWithoutAnyOfTheSet(t *testing.T) {
 	_, err := await(c, fail)
 	wantCode(t, "without all bytes", err, status.NoServers)
 	m.Refill = true
-	tried := c.Leases.versions.tried[loc.Chunk]
+	tried := c.Leases.versions.tried[loc.Chunk].version
 	locs, err := await(c, fail)
 	c.must(err)
 	set := serversOf(locs[0])
 	if len(set) != 2 || slices.Contains(set, old[0]) || slices.Contains(set, old[1]) || locs[0].Min <= tried+1 {
 		t.Errorf("after %v, at versions up to %d, the lease goes on as %+v", old, tried+1, locs[0])
+	}
+}
+
+// Copies may be ahead after a raise that has failed. A writer that asks for its lease anew must be able to end it.
+func TestRenewalAfterAFailedRaise(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	c.server(1).die()
+	c.server(2).die()
+	_, err := c.fail(ino, loc)
+	wantCode(t, "without chunkservers", err, status.NoServers)
+	wantCode(t, "a lease without chunkservers", c.prepare(ino).err, status.NoServers)
+
+	c.server(1).join()
+	c.server(2).join()
+	c.must(c.prepare(ino).err)
+	locs := c.Leases.Granted(session, Mount{}, ino, 0, 1, nil)
+	if len(locs) != 1 || len(locs[0].Replicas) != 2 || !c.Leases.MayEnd(session, []wire.LeaseEnd{{Chunk: loc.Chunk}}) {
+		t.Errorf("renewed as %+v; in recovery: %t", locs, c.Recovery.Has(loc.Chunk))
 	}
 }
 

@@ -172,7 +172,7 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 	away := r.servers.absentees()
 	f := &reconcile.Facts{
 		Now: r.nanos(), Epoch: r.host.Epoch(), Chunk: info, Size: file.Size, Mtime: file.Mtime,
-		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id],
+		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id].version,
 		Missing: away.mayHold(&info) || lacking > 0, Away: away.count(&info) + r.disks.unsettledAmongReady(),
 		Reassigns: r.host.MastersHave(wire.Reassignment), SetLost: r.replicas.plan.Healing().SetLost(id),
 		OlderAway: info.Min < info.Version && (r.servers.Missing() || r.disks.Away() > 0), Witnesses: r.witnesses(id),

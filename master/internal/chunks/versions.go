@@ -23,16 +23,21 @@ type versions struct {
 
 	raising map[chunk.ID]bool
 	ending  map[chunk.ID]bool // the entry that ends the lease is not applied yet
-	// tried has versions that some copies may have got though the changelog has not. No other copy may get them.
-	tried map[chunk.ID]chunk.Version
+	tried   map[chunk.ID]failedRaise
 	// unused has the versions of leases of an earlier leader under which nothing can have been written.
 	unused map[chunk.ID]chunk.Version
+}
+
+// failedRaise is the last raise of a chunk, if it has failed.
+type failedRaise struct {
+	version chunk.Version // some copies may have got it though the changelog has not. No other copy may get it
+	durable bool          // see wire.LeaseFail.Durable
 }
 
 func newVersions(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, p *Placer) *versions {
 	return &versions{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: d, placer: p,
-		raising: map[chunk.ID]bool{}, ending: map[chunk.ID]bool{}, tried: map[chunk.ID]chunk.Version{},
+		raising: map[chunk.ID]bool{}, ending: map[chunk.ID]bool{}, tried: map[chunk.ID]failedRaise{},
 		unused: map[chunk.ID]chunk.Version{},
 	}
 }
@@ -49,7 +54,7 @@ func (v *versions) busy(id chunk.ID) error {
 }
 
 // ahead reports whether copies of a chunk may have, or come to have, a version that the changelog has not.
-func (v *versions) ahead(id chunk.ID) bool { return v.raising[id] || v.tried[id] != 0 }
+func (v *versions) ahead(id chunk.ID) bool { return v.raising[id] || v.tried[id].version != 0 }
 
 // forget is told that a chunk is gone, or that its version in the changelog is above all that were tried.
 func (v *versions) forget(id chunk.ID) {
@@ -90,7 +95,7 @@ func (v *versions) raise(m *wire.LeaseFail, done func(error)) {
 	v.raising[id] = true
 	begin := func() {
 		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), m.Failed, v.host.Epoch())
-		r.Blind, r.Next = v.servers.absentees().mayHold(&info) || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1)
+		r.Blind, r.Next = v.servers.absentees().mayHold(&info) || v.disks.mayHold(&info), max(r.Next, v.tried[id].version+1)
 		r.Refill, r.Durable = m.Refill, m.Durable
 		resends := describes(m.Last, &info) && m.Last.Resends && len(v.replicas.plan.LeaseSet(id)) == 0
 		// Right after a change of the leader its copies are most likely about to be reported.
@@ -100,7 +105,7 @@ func (v *versions) raise(m *wire.LeaseFail, done func(error)) {
 		}
 		v.attempt(r, func(err error) {
 			if err != nil {
-				v.tried[id] = r.Next
+				v.tried[id] = failedRaise{r.Next, m.Durable}
 			} else {
 				v.forget(id)
 			}
