@@ -58,6 +58,7 @@ func TestVetoes(t *testing.T) {
 	}{
 		"none":             {func(*fixture) {}, rw},
 		"grace time":       {func(f *fixture) { f.grace = true }, 0},
+		"expired":          {func(f *fixture) { f.mounts[a].gone = true }, 0},
 		"marked":           {func(f *fixture) { f.marked = true }, 0},
 		"unread notes":     {func(f *fixture) { f.unread = true }, 0},
 		"under revocation": {func(f *fixture) { f.m.Revoke(nil, a, f.file, 0) }, 0},

@@ -4,9 +4,10 @@ import "github.com/varvefs/varve/inode"
 
 // These are all reasons not to grant a capability, apart from those that other sessions hold.
 
-// frozen reports whether a session is granted nothing new on ino for the moment.
+// frozen reports whether a session is granted nothing new on ino for the moment. One that is gone would not hear of it,
+// and on its return the record would confirm a cache from before others' changes.
 func (m *Manager) frozen(s *session, ino inode.Ino) bool {
-	return m.table.Revoking(ino, s.id) || m.host.InGrace()
+	return m.table.Revoking(ino, s.id) || m.host.InGrace() || s.Gone()
 }
 
 // allowed returns the part of want that the inode's state and the session's rights allow.
