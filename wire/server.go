@@ -365,6 +365,9 @@ type Replicate struct {
 	// With the feature Families.
 	Kin     []Copy
 	Checked uint32
+	// Witnesses are further servers with the chunk. Nothing is read from them, but they may be asked what it shares with
+	// Kin. With the feature Release7.
+	Witnesses []Replica
 }
 
 func (*Replicate) Kind() Kind { return KindReplicate }
@@ -381,6 +384,9 @@ func (m *Replicate) Fields(c *codec.Codec) {
 	if has(c, Families) {
 		copyList(c, &m.Kin)
 		c.U32(&m.Checked)
+	}
+	if has(c, Release7) {
+		codec.List(c, &m.Witnesses, maxReplicas, 12, func(c *codec.Codec, r *Replica) { r.Fields(c) })
 	}
 }
 

@@ -74,7 +74,7 @@ const checkedBlock = 1 << 20
 
 // Inherit makes a new replica share as much of ranges as it can with the chunks in m.Kin, and returns the rest, which
 // is to be fetched. It asks the sources other than self until one names common bytes: a source that is being drained
-// may have lost m.Kin already.
+// may have lost m.Kin already. m.Witnesses come last, and say nothing of the kin that has just been copied.
 func Inherit(h Heir, m *wire.Replicate, self chunk.Server, ranges []wire.Range) []wire.Range {
 	ask, checked := &wire.Common{Of: wire.Copy{Chunk: m.Loc.Chunk, Version: m.Loc.Version}}, uint32(0)
 	for i, k := range m.Kin {
@@ -84,11 +84,10 @@ func Inherit(h Heir, m *wire.Replicate, self chunk.Server, ranges []wire.Range) 
 			}
 		}
 	}
-	var runs []wire.CommonRun
-	for _, r := range m.Loc.Replicas {
-		if len(ask.With) > 0 && len(runs) == 0 && r.Server != self {
-			runs = h.Ask(r, ask)
-		}
+	runs := firstAnswer(h, m.Loc.Replicas, self, ask)
+	if len(runs) == 0 {
+		ask.With, checked = ask.With[checked:], 0
+		runs = firstAnswer(h, m.Witnesses, self, ask)
 	}
 	var shared []wire.Range
 	for _, r := range runs {
@@ -104,6 +103,16 @@ func Inherit(h Heir, m *wire.Replicate, self chunk.Server, ranges []wire.Range) 
 	}
 	slices.SortFunc(shared, func(a, b wire.Range) int { return cmp.Compare(a.Off, b.Off) })
 	return chunk.Without(ranges, shared)
+}
+
+// firstAnswer asks the servers other than self until one names common bytes.
+func firstAnswer(h Heir, servers []wire.Replica, self chunk.Server, ask *wire.Common) (runs []wire.CommonRun) {
+	for _, r := range servers {
+		if len(ask.With) > 0 && len(runs) == 0 && r.Server != self {
+			runs = h.Ask(r, ask)
+		}
+	}
+	return runs
 }
 
 // readable returns the parts of ranges that can be read from chunk k. Without this check the repair of a damaged
@@ -202,8 +211,8 @@ func (t *turns) order(m *wire.ReplicateMany, i int) *wire.Replicate {
 		one.Loc.Valid = m.Valid[i]
 	}
 	if f := t.family[i]; f != nil {
-		if one.Kin, one.Checked = f.there, f.made; f.wanted > 1 {
-			one.Loc.Replicas = m.From[:min(len(m.From), 1)]
+		if one.Kin, one.Checked = f.there, f.made; f.wanted > 1 && len(m.From) > 1 {
+			one.Loc.Replicas, one.Witnesses = m.From[:1], m.From[1:]
 		}
 	}
 	return one
