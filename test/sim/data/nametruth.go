@@ -49,7 +49,8 @@ func (f *file) checkNext(cookie uint64, got dircache.Entry) {
 		o, _ := m.changing(meta.Name{Dir: f.ino, Name: name})
 		return o != nil
 	}
-	if cookie == 0 && f.proto.Async.Any() {
+	inDir := func(at meta.Name) bool { return at.Dir == f.ino }
+	if cookie == 0 && slices.ContainsFunc(m.async.open, func(o *operation) bool { return !o.Waits && slices.ContainsFunc(o.Names, inDir) }) {
 		w.Failf("%s begins a listing of directory %d without its async operations", m.host, f.ino)
 	}
 	var want dircache.Entry
