@@ -124,18 +124,26 @@ func (fs *Families) forget(now int64) {
 	}
 }
 
-// Withdraw takes back a Replicate or Move order that was not sent, if its source has named a family for it by now, and
-// reports whether it has. The chunk is considered again at once.
+// Withdraw takes back a Replicate or Move order that was not sent, if one of its sources has named a family for it by
+// now, and reports whether it has. The chunk is considered again at once.
 func (fs *Families) Withdraw(now int64, id uint64) bool {
 	o := fs.p.orders[id]
 	if o == nil || o.family != nil {
 		return false
 	}
-	source := o.server
-	if o.batch != nil {
-		source = o.batch.source
+	var named bool
+	switch b := o.batch; {
+	case b == nil:
+		named = fs.shares(o.chunk, o.server)
+	case b.reason == ForBalance: // the next order would have the same source
+		named = fs.shares(o.chunk, b.source)
+	default:
+		named = slices.ContainsFunc(b.from, func(source chunk.Server) bool {
+			i, ok := fs.p.lookup(source)
+			return ok && fs.shares(o.chunk, i)
+		})
 	}
-	return fs.shares(o.chunk, source) && fs.TakeBack(now, id)
+	return named && fs.TakeBack(now, id)
 }
 
 // TakeBack is Withdraw whatever is known of the chunk.

@@ -72,6 +72,19 @@ func TestFamilyIsRepairedInOneBatch(t *testing.T) {
 	}
 }
 
+// The source of an order is slow to answer, and the other one names the family meanwhile.
+func TestFamilyThatAnotherSourceHasNamed(t *testing.T) {
+	c := newRepairCase(4, 4, chunk.Size)
+	c.add(100, 3, 1, 2)
+	orders := c.start()
+	if !slices.ContainsFunc(orders, func(o Order) bool { return o.From[0] == 2 }) {
+		t.Fatalf("no order has server 2 as its source: %+v", orders)
+	}
+	if orders = c.learn(t, orders, versionsFrom(1)); len(orders) != 100 || len(batchesOf(orders)) != 1 {
+		t.Fatalf("%d orders in %d batches", len(orders), len(batchesOf(orders)))
+	}
+}
+
 func TestFamilyKeepsToTheRules(t *testing.T) {
 	c := newRepairCase(4, 4, chunk.Size)
 	c.SetHost(1, "a")

@@ -31,23 +31,27 @@ func (r *Replicator) sendChecked(batch []placement.Order) {
 		source = batch[0].From[0]
 	}
 	r.orders.send(source, kinLimit, m, reply, func(err error) {
+		var left []chunk.ID
 		if err == nil && len(reply.Families) > 0 {
-			batch = r.withdraw(batch, source, reply.Families, m.Chunks[max(0, len(m.Chunks)-int(reply.Left)):])
+			r.learn(source, reply.Families)
+			left = m.Chunks[max(0, len(m.Chunks)-int(reply.Left)):]
 		}
-		r.sendCopies(batch)
+		r.sendCopies(r.withdraw(batch, left))
 	})
 }
 
-// withdraw tells placement of families, and returns the orders of a batch that stand. Those of the chunks that the
-// source has not come to do not: beside some that have kin they are likely to have some too, and are asked about again.
-func (r *Replicator) withdraw(
-	batch []placement.Order, source chunk.Server, found [][]wire.Relative, left []chunk.ID,
-) []placement.Order {
+// withdraw returns the orders of a batch that stand. A source that was slow may have named no family, while another one
+// has. Nor do the orders stand for chunks that the source has left: beside some that have kin they are likely to have some
+// too, and are asked about again.
+func (r *Replicator) withdraw(batch []placement.Order, left []chunk.ID) []placement.Order {
 	families := placement.FamiliesOf(r.replicas.plan)
-	r.learn(source, found)
-	return slices.DeleteFunc(batch, func(o placement.Order) bool {
+	stand := slices.DeleteFunc(batch, func(o placement.Order) bool {
 		return families.Withdraw(r.nanos(), o.ID) || slices.Contains(left, o.Chunk) && families.TakeBack(r.nanos(), o.ID)
 	})
+	if len(stand) < len(batch) {
+		r.refillSoon()
+	}
+	return stand
 }
 
 // learn tells placement of the families on a chunkserver.
