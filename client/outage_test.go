@@ -211,28 +211,29 @@ func TestSecondOutageAfterASessionHasEnded(t *testing.T) {
 	defer f.Close()
 	write(t, f, []byte("old"), 0)
 	noError(t, f.Sync(bg, false), a.async.drain(bg))
+	theirs := open(t, b, "f")
+	defer theirs.Close()
+	read(t, theirs, 0, 10) // ends the lease. After a recovery the next one would begin with a trim, which is a change
 	write(t, f, []byte("new"), 0)
-	_, err := a.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetMode, Mode: 0o600})
-	noError(t, err)
 	p.part(true)
 	awaitOnlySession(t, b)
 	p.heal()
-	_, err = a.Lookup(bg, a.Root(), "f") // waits for the new session
+	_, err := a.Lookup(bg, a.Root(), "f") // waits for the new session
 	noError(t, err)
 	f.n.mu.Lock()
-	err = f.n.proto.FlushDurable(bg)
+	err = f.n.proto.Flush(bg)
+	uncommitted := f.n.data.Undelivered()
 	f.n.mu.Unlock()
-	noError(t, err)
+	if noError(t, err); !uncommitted {
+		t.Fatal("the write is committed before the second outage")
+	}
 
 	p.part(true)
-	theirs := open(t, b, "f")
-	defer theirs.Close()
 	read(t, theirs, 0, 10)
 	p.heal()
 	noError(t, f.Sync(bg, false))
-	got, err := b.GetAttr(bg, f.Ino())
-	if data := read(t, theirs, 0, 10); err != nil || got.Attr.Mode != 0o600 || string(data) != "new" {
-		t.Errorf("the file has %q and mode %o: %v", data, got.Attr.Mode, err)
+	if data := read(t, theirs, 0, 10); string(data) != "new" {
+		t.Errorf("the file has %q", data)
 	}
 }
 

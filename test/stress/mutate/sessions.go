@@ -47,6 +47,8 @@ var sessionMutations = []aimed{
 		"if at <= s.at {", "if false {"}, named("./client", "TestOldModeAfterAnOutage")},
 	{mutation{"overtaken-outage-forgotten", "a mount whose session has ended loses a chmod that nobody has overtaken", outages,
 		"expired && len(own) > 0 {", "false {"}, named("./client", "TestOldModeAfterAnOutage")},
+	{mutation{"overtaken-by-next-session", "a mount's lease after its return counts as another mount's write", "internal/mount/fileproto/regain.go",
+		"d.Reaffirm(f.m.Host.Now())", ""}, named("./client", "TestSecondOutageAfterASessionHasEnded")},
 	{mutation{"overtaken-write", "an old write undoes another mount's that has kept the mtime", "internal/mount/fileproto/regain.go",
 		"} else if reply.Written {", "} else if false {"}, named("./client", "TestOldWriteAfterAnOutage")},
 	{mutation{"overtaken-wrong-source", "an old rename moves the file that a refused one was to move away", "internal/mount/nameproto/rename.go",
