@@ -396,6 +396,11 @@ bench-import: build
 	@packaging/needs.sh fusermount3 ip rsync time
 	DIR=$(DIR) perf/import.sh $(BIN)
 
+# Collective writes by Open MPI and parallel HDF5, on Varve and on MooseFS; as root. The script lists its settings.
+.PHONY: bench-mpi
+bench-mpi: build
+	@VARVE=$(BIN) perf/mpi.sh
+
 # The same S3 gateway on Varve and on MooseFS; as root. ARGS=--help lists the options.
 .PHONY: bench-s3
 bench-s3: build bin/versitygw

@@ -14,7 +14,8 @@ of+=([mkfs.xfs]=xfsprogs [mfsmaster]=moosefs-master [mfschunkserver]=moosefs-chu
   [/usr/bin/python3]=python3 [/usr/bin/aws]=awscli [rclone]=rclone [restic]=restic [smbclient]=smbclient
   [smbd]="samba samba-vfs-modules" [mmdebstrap]=mmdebstrap [redis-server]=redis-server
   [ceph-mon]=ceph-mon [ceph-mgr]=ceph-mgr [ceph-mds]=ceph-mds [ceph-osd]=ceph-osd [ceph-fuse]=ceph-fuse
-  [glusterd]=glusterfs-server [glusterfs]=glusterfs-client)
+  [glusterd]=glusterfs-server [glusterfs]=glusterfs-client [mpirun.openmpi]=openmpi-bin [h5pcc.openmpi]=libhdf5-openmpi-dev
+  [gcc]=gcc)
 for tool; do
   type -P "$tool" >/dev/null || missing+=(${of[$tool]})
 done

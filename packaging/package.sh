@@ -45,7 +45,7 @@ cp "$all"/usr/share/zsh/{vendor-completions,site-functions}/_varve # Debian look
 "$work/varve" completion fish > "$all/usr/share/fish/vendor_completions.d/varve.fish"
 "$work/varve" sample-config | sed 's/^# user = ""$/user = "varve"/' > "$all/usr/share/varve/varve.toml"
 grep -q '^user = "varve"$' "$all/usr/share/varve/varve.toml"
-cp -r packaging/six-machines packaging/monitoring "$all/usr/share/varve/"
+cp -r packaging/six-machines packaging/monitoring packaging/romio-hints "$all/usr/share/varve/"
 cp packaging/systemd/* "$all/usr/lib/systemd/system/"
 cp packaging/updatedb/prune.sh "$all/usr/share/varve/updatedb-prune.sh"
 for name in plocate-updatedb mlocate-updatedb mlocate updatedb; do # as the distributions name the unit
