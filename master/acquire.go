@@ -142,26 +142,6 @@ func (l *loop) mayShare(s *session, m *wire.Acquire) bool {
 		l.caps.Held(m.Ino, s.id) == 0 && l.mastersHave(wire.Release5)
 }
 
-// acquireChunk answers wire.AcquireChunk.
-func (l *loop) acquireChunk(q *request, m *wire.AcquireChunk) {
-	if m.Ino.ReadOnly() {
-		l.refuse(q, errInSnap)
-		return
-	}
-	if l.repaying(q, m.Ino) {
-		return
-	}
-	l.caps.LockChunk(q.s.id, m.Ino, m.Index, func(granted bool) {
-		reply := &wire.ChunkReply{Granted: granted}
-		if granted {
-			reply.Mtime = l.attr(m.Ino).Mtime
-		}
-		if !q.over {
-			l.reply(q, reply)
-		}
-	})
-}
-
 // awaitBarrier reports whether q has to wait because a barrier withholds W. Other requests pass it meanwhile.
 func (l *loop) awaitBarrier(q *request, ino inode.Ino) bool {
 	switch {

@@ -42,6 +42,8 @@ type change struct {
 	// there is nothing to log. It may return wait.ErrWaiting when it has arranged for
 	// step to run again.
 	op func() (state.Op, error)
+	// then, unless nil, runs when the operation has joined the batch. What it logs is the next entry.
+	then func()
 	// done gets the result, OK or not, right after the entry was applied; also
 	// when the request had been executed before (Repeat).
 	done func(state.Result)
@@ -155,7 +157,9 @@ func (l *loop) step(c *change) {
 	}
 	c.logged = true
 	l.conflicts.Log(&c.claim)
-	l.append(c, op)
+	if l.append(c, op); c.then != nil {
+		c.then()
+	}
 }
 
 // awaitApplied is for an operation that is computed from an inode's attributes. While the state lacks a logged change

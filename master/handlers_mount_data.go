@@ -72,11 +72,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 				return nil, err
 			}
 		}
-		op := &state.Lease{Ino: m.Ino, First: m.First, Count: m.Count}
-		if c.s.peer.Has(wire.ExactQuotas) && l.quota.CountsPages(m.Ino) {
-			return &state.SparseLease{Lease: *op}, nil
-		}
-		return op, nil
+		return l.leaseOp(c.s, state.Lease{Ino: m.Ino, First: m.First, Count: m.Count}), nil
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		if res.Repeat && m.Count == 1 {
@@ -86,6 +82,14 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		return &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}
 	})
 	l.begin(c)
+}
+
+// leaseOp returns the operation that grants a session leases.
+func (l *loop) leaseOp(s *session, op state.Lease) state.Op {
+	if s.peer.Has(wire.ExactQuotas) && l.quota.CountsPages(op.Ino) {
+		return &state.SparseLease{Lease: op}
+	}
+	return &op
 }
 
 // leasesFor is chunks.Leases.Granted for a session. One that has lost W while its leases were logged gets no location.
@@ -239,6 +243,9 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 			return &state.SharedCommit{Commit: *op}, nil
 		}
 		return op, nil
+	}
+	if m.Shared {
+		c.then = func() { l.passChunks(c.s, m, ended) }
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		l.chunks.Leases.Ended(ended)

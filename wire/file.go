@@ -366,6 +366,10 @@ type CommitFile struct {
 	Ctime int64 // never goes back
 
 	Filled []PageCount // of several for one chunk the last counts
+
+	// Yielded has the indexes of those of Ended for which the Commit answers a RecallChunk in advance: the kernel has dropped
+	// the pages, and the mount writes there no more. With the feature Release7.
+	Yielded []uint32
 }
 
 // LeaseEnd: the lease on a chunk is given back. All replicas hold the same
@@ -416,6 +420,9 @@ func (f *CommitFile) Fields(c *codec.Codec) {
 			c.U32(&p.Index)
 			c.U32(&p.Pages)
 		})
+	}
+	if has(c, Release7) {
+		c.U32s(&f.Yielded, maxItems)
 	}
 }
 

@@ -96,7 +96,7 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 		if s.withdraw(k) {
 			return status.Errorf(status.Interrupted, "%T", req)
 		}
-		if _, ok := req.(reconnect.Change); ok {
+		if _, ok := req.(reconnect.Change); ok && req.Kind() != wire.KindAcquireChunk { // no program sees its outcome
 			select {
 			case err := <-k.done:
 				return err

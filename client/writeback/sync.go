@@ -34,8 +34,8 @@ func (f *File) AwaitsSync(n int) bool {
 
 // unwritten tells the size of what was not sent, and whether anything sent is
 // not known to be durable.
-func (f *File) unwritten() (bytes, count int, weak bool) {
-	for _, w := range f.chunks {
+func unwritten(chunks ...*Chunk) (bytes, count int, weak bool) {
+	for _, w := range chunks {
 		for _, e := range w.dirty {
 			bytes += int(e.Len)
 		}
@@ -48,17 +48,25 @@ func (f *File) unwritten() (bytes, count int, weak bool) {
 	return bytes, count, weak
 }
 
-// SyncLast prepares for a sync: a few last writes are told to be durable at once; when
-// others are on their way, one Sync for all of them is needed anyhow. For is, copies and the result see Note.
-func (f *File) SyncLast(is wire.Note, copies int) (noted bool) {
-	bytes, count, weak := f.unwritten()
+// flagLast gives the dirty extents of chunks the flag Sync if they are few, and no other writes need a Sync.
+func flagLast(chunks ...*Chunk) (flagged bool) {
+	bytes, count, weak := unwritten(chunks...)
 	if weak || count > syncedAtOnce || bytes > BlockSize {
-		return f.Note(is, 0)
+		return false
 	}
-	for _, w := range f.chunks {
+	for _, w := range chunks {
 		for _, e := range w.dirty {
 			e.Sync = true
 		}
+	}
+	return true
+}
+
+// SyncLast prepares for a sync: a few last writes are told to be durable at once; when
+// others are on their way, one Sync for all of them is needed anyhow. For is, copies and the result see Note.
+func (f *File) SyncLast(is wire.Note, copies int) (noted bool) {
+	if !flagLast(f.chunks...) {
+		return f.Note(is, 0)
 	}
 	return f.Note(is, copies)
 }
@@ -108,7 +116,7 @@ func (f *File) Light() bool {
 	if w := f.chunks[0]; w.troubled() || w.flying > 0 {
 		return false
 	}
-	bytes, _, weak := f.unwritten()
+	bytes, _, weak := unwritten(f.chunks...)
 	empty := f.baseSize == 0 && len(f.chunks[0].notes.sent)+len(f.found) == 0
 	return !weak && (bytes <= lightBytes || bytes <= lightNewBytes && empty)
 }
@@ -117,8 +125,8 @@ func (w *Chunk) troubled() bool { return w.unsound() || w.recovery.tries > 0 || 
 
 // Outstanding estimates the bytes that a sync of a file of this size waits for. healthy: it needs no recovery.
 func (f *File) Outstanding(size uint64) (bytes uint64, healthy bool) {
-	unwritten, _, _ := f.unwritten()
-	return max(uint64(unwritten), size-min(size, f.baseSize)), !f.stranded && !slices.ContainsFunc(f.chunks, (*Chunk).troubled)
+	unsent, _, _ := unwritten(f.chunks...)
+	return max(uint64(unsent), size-min(size, f.baseSize)), !f.stranded && !slices.ContainsFunc(f.chunks, (*Chunk).troubled)
 }
 
 // What a closed file may have unsent, in bytes. A file that is empty for the master and has no notes stays empty if this

@@ -1,6 +1,10 @@
 package writeback
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/varvefs/varve/wire"
+)
 
 // Where mounts share W on a file, one chunk goes to another mount while the others are written as before.
 
@@ -12,6 +16,15 @@ func (w *Chunk) Push() {
 	}
 }
 
+// PushLast is Push for the last writes before a hand-over. If they are few they carry the flag Sync, and one block goes
+// to all replicas at once, since another mount waits for it.
+func (w *Chunk) PushLast() {
+	if flagLast(w) && len(w.dirty) == 1 {
+		w.fanOut = 0
+	}
+	w.Push()
+}
+
 // Yield asks for the next step that makes the chunk durable, and reports whether it is Idle. A Commit for CommitYielded
 // then ends its lease. The caller writes nothing to the chunk any more, and calls again whenever the file has changed.
 func (w *Chunk) Yield() bool {
@@ -21,6 +34,16 @@ func (w *Chunk) Yield() bool {
 		w.f.out = append(w.f.out, Effect{Do: Harden, Chunk: w})
 	}
 	return w.Idle()
+}
+
+// Passed takes the lease that has come with a chunk from another mount, unless the file cannot write under it. If no write
+// follows, the background ends it like any idle lease.
+func (f *File) Passed(now int64, loc *wire.ChunkLoc) {
+	if f.stranded || f.Sealed() || f.Chunk(loc.Index) != nil || len(loc.Replicas) == 0 {
+		return
+	}
+	f.Use(now, loc.Index).Lease(*loc)
+	f.say(Queue)
 }
 
 // interleavedFanOut is FanOut for a chunk whose blocks alternate with those of other mounts.

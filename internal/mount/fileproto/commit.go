@@ -124,6 +124,9 @@ func (f *Inode) Compose(how writeback.How) (wire.CommitFile, bool) {
 	if !f.data.Compose(f.m.Host.Now(), how, closed, &m) {
 		return m, false
 	}
+	if how == writeback.CommitYielded && f.caps.Shared() {
+		m.Yielded = f.share.yielded(m.Ended)
+	}
 	return f.owner.Composed(m), true
 }
 
@@ -150,6 +153,9 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 	}
 	if d.Committed(f.m.Host.Now(), m, err); shared {
 		d.Disown()
+	}
+	if len(m.Yielded) > 0 && d.Stranded() { // the master may have passed those chunks on before it took W
+		f.share.undelivered = true
 	}
 	switch {
 	case f.life.Freed():

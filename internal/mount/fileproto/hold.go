@@ -68,6 +68,9 @@ func (f *Inode) Wrote(index uint32, n int) {
 	if f.caps.Shared() {
 		w := f.data.Chunk(index)
 		w.Interleave()
+		if k := f.share.chunks[index]; k != nil {
+			k.wrote += int64(n)
+		}
 		f.leaseEarly(w)
 	}
 	if h.Limit() == 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/internal/sched/timeslice"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -23,6 +24,7 @@ type share struct {
 	chunks map[uint32]*chunkLock // by index
 	last   uint32                // the chunk that a program last began to write
 	rested int64                 // when EndHold was called
+	burst  timeslice.Burst
 
 	undelivered bool // a chunk was handed over with dirty data of a lost W; wire.AttrReply.Unchanged misses that
 
@@ -36,6 +38,9 @@ type chunkLock struct {
 	owned    bool
 	asking   bool   // a writer waits for the master's answer, or has yet to see it
 	yielding int    // revocations of the chunk in progress, past their time slice
+	dropped  bool   // one of them has made the kernel drop the pages
+	missed   bool   // a write has had to wait for one of them
+	wrote    int64  // bytes since the grant
 	used     int64  // when a program last wrote to the chunk
 	at       uint32 // the offset of the last write in the chunk
 }
@@ -66,6 +71,16 @@ func (s *share) end() {
 		k.owned = false
 		s.tidy(index, k)
 	}
+}
+
+// yielded returns the chunks that may go to other mounts when a Commit has ended their leases.
+func (s *share) yielded(ended []wire.LeaseEnd) (indexes []uint32) {
+	for _, e := range ended {
+		if k := s.chunks[e.Index]; k != nil && k.dropped {
+			indexes = append(indexes, e.Index)
+		}
+	}
+	return indexes
 }
 
 func (f *Inode) sharing() *share {
@@ -113,7 +128,7 @@ func (f *Inode) EnterAt(ctx context.Context, off uint64) error {
 		if f.caps.Unuse(inode.W); f.caps.Revoking(inode.W) { // a revocation must not wait for another mount
 			f.owner.Wake()
 		}
-		if k.asking || k.yielding > 0 {
+		if k.missed = k.yielding > 0; k.asking || k.missed {
 			if err := f.Wait(ctx); err != nil {
 				return err
 			}
@@ -135,13 +150,23 @@ func (f *Inode) acquireChunk(ctx context.Context, index uint32, k *chunkLock) (g
 	s := f.share
 	k.asking = true
 	var reply wire.ChunkReply
-	err = f.call(ctx, &wire.AcquireChunk{Ino: f.ino, Index: index}, &reply, func(call Call, err error) {
+	req := &wire.AcquireChunk{Ino: f.ino, Index: index, Lease: f.data != nil && f.data.Chunk(index) == nil}
+	err = f.call(ctx, req, &reply, func(call Call, err error) {
 		f.owner.Lock()
 		defer f.owner.Unlock()
-		if err == nil && reply.Granted && !call.Abandoned() && k.yielding == 0 && f.caps.Shared() && f.caps.May(inode.S) {
-			k.owned, s.earliest = true, max(s.earliest, reply.Mtime+1)
+		if err != nil || !reply.Granted || !f.caps.Shared() || !f.caps.May(inode.S) {
+			return
+		}
+		if reply.Lease != nil && req.Lease { // also if no write follows: only this mount can end it without a recovery
+			f.data.Passed(f.m.Host.Now(), reply.Lease)
+		}
+		if !call.Abandoned() && k.yielding == 0 {
+			k.owned, k.wrote, s.earliest = true, 0, max(s.earliest, reply.Mtime+1)
 		}
 	})
+	if status.CodeOf(err) == status.NoLease { // the session has ended, and the shared W with it
+		err = nil
+	}
 	k.asking, k.used = false, f.m.Host.Now()
 	if got = err == nil && k.owned && f.Phase(inode.S) == caps.Lent; got {
 		f.caps.Use(inode.W)
@@ -155,24 +180,30 @@ func (f *Inode) acquireChunk(ctx context.Context, index uint32, k *chunkLock) (g
 }
 
 // YieldChunk hands a chunk over for a wire.RecallChunk, and returns when the master can be answered. It takes the
-// inode's lock.
+// inode's lock. The kernel drops its pages while the last writes are on their way, so that the Commit can pass the chunk on.
 func (f *Inode) YieldChunk(m *wire.RecallChunk) {
 	index := m.Index
 	f.owner.Lock()
+	defer f.owner.Unlock()
 	s := f.sharing()
-	if k := s.chunks[index]; k != nil {
-		f.holdChunk(index, k, m.Patience)
-	}
+	early := s.chunks[index] != nil && f.holdChunk(index, s.chunks[index], m.Patience)
 	k, began := s.lock(index), f.m.Host.Now()
-	k.owned = false
+	k.owned, k.missed = false, false
 	k.yielding++
-	f.deliverChunk(index)
-	s.undelivered = s.undelivered || f.data != nil && f.data.Stranded()
+	if d := f.data; d != nil && d.Chunk(index) != nil && f.caps.Shared() && !f.over() && !d.Stranded() {
+		d.Chunk(index).PushLast()
+	}
 	f.owner.Unlock()
 	f.m.Host.InvalidateChunk(f, index)
 	f.owner.Lock()
-	defer f.owner.Unlock()
+	k.dropped = true
+	f.deliverChunk(index)
+	s.undelivered = s.undelivered || f.data != nil && f.data.Stranded()
 	k.yielding--
+	k.dropped = k.yielding > 0
+	if early {
+		s.burst.EndedEarly(k.missed)
+	}
 	f.hold.handOver = max(1, f.m.Host.Now()-began)
 	s.tidy(index, k)
 	f.owner.Wake()
@@ -187,17 +218,21 @@ const (
 	holdLag      = int64(2 * time.Millisecond) // how long a busy program may wait for a processor
 )
 
-// holdChunk waits for the end of the time slice of a chunk. What is written meanwhile is sent at once.
-func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
+// holdChunk waits for the end of the time slice of a chunk. What is written meanwhile is sent at once. early: it has not
+// waited for a pause, since the program has written as much as it did before its last pauses.
+func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) (early bool) {
 	s, began, from := f.share, f.m.Host.Now(), k.at
 	slice, looked, paced := timeslice.Begin(began, f.hold.handOver, holdLag), began, int64(0)
-	for ; k.owned && !f.over(); f.sleep(f.m.Life, time.Duration(timeslice.IdleLeast)) {
+	for ; k.owned && !f.over(); f.pauseHold(k) {
 		now, w, here := f.m.Host.Now(), f.data.Chunk(index), s.last == index
 		if k.asking { // the write for which the chunk was granted comes first
 			continue
 		}
 		if f.m.Disabled.Has(optim.ChunkSlices) {
-			return
+			return false
+		}
+		if s.burst.Complete(k.wrote) {
+			return true
 		}
 		if here && k.used > s.rested && f.owner.Presence().Paced {
 			k.used, paced = now, paced+now-looked
@@ -209,11 +244,22 @@ func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 		left := k.used <= s.rested || !here && now-k.used >= timeslice.IdleLeast
 		earned := int64(max(k.at, from)-from) * (holdCrossing / chunk.Size)
 		if left || now >= slice.Extended(min(earned, patience)+min(paced, holdPaced)).End() {
-			return
+			s.burst.Ended(k.wrote, !left && now-k.used >= holdLag)
+			return false
 		}
-		if w != nil {
+		if w != nil && !s.burst.Expects(k.wrote) {
 			w.Push()
 		}
+	}
+	return false
+}
+
+// pauseHold waits for holdChunk. Only a write that may end the time slice wakes it: a stream has too many.
+func (f *Inode) pauseHold(k *chunkLock) {
+	if pause := time.Duration(timeslice.IdleLeast); k.asking || f.share.burst.Expects(k.wrote) {
+		f.block(f.m.Life.Done(), pause)
+	} else {
+		f.sleep(f.m.Life, pause)
 	}
 }
 

@@ -28,7 +28,7 @@ func Operations(req wire.Message) auth.Operations {
 	switch m := req.(type) {
 	case *wire.ReadDir:
 		return auth.Readdir
-	case *wire.Lease:
+	case *wire.Lease, *wire.AcquireChunk:
 		return auth.Write
 	case *wire.Make:
 		return makes[m.What]

@@ -45,7 +45,7 @@ type Existing struct {
 
 // Prepare checks whether the existing chunks of a range can be leased now. It returns wait.ErrWaiting if c waits: until
 // a dead writer's chunk is recovered, a shared one is cloned, a copy is back or made, the set of a lease is known, or a
-// conversion is over.
+// conversion is over. MayPass must exclude every reason to wait.
 func (l *Leases) Prepare(c Change, m *wire.Lease) (have Existing, err error) {
 	session, ino := c.Session(), m.Ino
 	l.host.State().FileChunks(ino, m.First, m.Count, func(k state.ChunkSlot) bool {

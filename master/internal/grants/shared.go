@@ -31,17 +31,28 @@ type chunkLocks struct {
 }
 
 type chunkLock struct {
-	ino      inode.Ino
-	index    uint32
-	of       *chunkLocks // it counts only while the file has these
-	owner    *session    // nil: it is free
-	revoking bool
-	waiters  []chunkWaiter // in the order of their arrival
+	ino     inode.Ino
+	index   uint32
+	of      *chunkLocks       // it counts only while the file has these
+	owner   *session          // nil: it is free
+	recall  *wire.RecallChunk // that the owner has yet to answer, or nil
+	passing bool              // a Pass has not ended
+	waiters []chunkWaiter     // in the order of their arrival
+}
+
+// busy reports whether the first waiter has to wait for something that is under way.
+func (k *chunkLock) busy() bool { return k.recall != nil || k.passing }
+
+// ChunkWaiter is a request for a chunk.
+type ChunkWaiter interface {
+	Answer(granted bool)
+	// Offer may log a lease for the request. It ends p, at once or later.
+	Offer(p Pass)
 }
 
 type chunkWaiter struct {
 	session uint64
-	done    func(granted bool)
+	ChunkWaiter
 }
 
 // sharer is what a session has of shared files.
@@ -150,7 +161,7 @@ func (m *Manager) Unchanged(id uint64, a *inode.Attr) bool {
 
 // LockChunk makes a session the owner of a chunk when those before it have had their turns. It grants nothing if the
 // session's inode.SharedW has ended by then, or is being revoked.
-func (m *Manager) LockChunk(id uint64, ino inode.Ino, index uint32, done func(granted bool)) {
+func (m *Manager) LockChunk(id uint64, ino inode.Ino, index uint32, w ChunkWaiter) {
 	switch s, locks := m.sessions[id], m.shared[ino]; {
 	case !m.Shares(id, ino):
 	case locks == nil:
@@ -165,42 +176,49 @@ func (m *Manager) LockChunk(id uint64, ino inode.Ino, index uint32, done func(gr
 			k = &chunkLock{ino: ino, index: index, of: locks}
 			locks.at[index] = k
 		}
-		k.waiters = append(k.waiters, chunkWaiter{id, done})
+		k.waiters = append(k.waiters, chunkWaiter{id, w})
 		m.serveChunk(k)
 		return
 	}
-	done(false)
+	w.Answer(false)
 }
 
 // serveChunk answers the waiters of a lock, up to the first for which it has to revoke.
 func (m *Manager) serveChunk(k *chunkLock) {
-	for len(k.waiters) > 0 && !k.revoking {
-		next := k.waiters[0]
-		wants := m.shared[k.ino] == k.of && m.table.Holds(k.ino, next.session)&inode.S != 0
+	for len(k.waiters) > 0 && !k.busy() {
+		next, wants := k.waiters[0], m.firstWants(k)
 		switch {
 		case !wants || k.owner == nil || k.owner.id == next.session:
 			if k.waiters = k.waiters[1:]; wants {
 				k.give(m.sessions[next.session])
 			}
-			next.done(wants)
+			next.Answer(wants)
 		case k.owner.Gone():
 			m.Seize(k.owner.id, k.ino, 0)
 		default:
 			m.revokeChunk(k)
 		}
 	}
-	if k.owner == nil && !k.revoking && k.of.at[k.index] == k {
+	if k.owner == nil && !k.busy() && k.of.at[k.index] == k {
 		delete(k.of.at, k.index)
 	}
 }
 
+// firstWants reports whether the first waiter of a lock still shares W, and is not about to lose it.
+func (m *Manager) firstWants(k *chunkLock) bool {
+	return m.shared[k.ino] == k.of && m.table.Holds(k.ino, k.waiters[0].session)&inode.S != 0
+}
+
 // revokeChunk asks the owner for a chunk. The more mounts write a file, the smaller is the part that each has of one.
 func (m *Manager) revokeChunk(k *chunkLock) {
-	k.revoking = true
 	patience := min(ownerPatience, chunkPatience/max(1, k.of.sharers-1))
 	recall := &wire.RecallChunk{Ino: k.ino, Index: k.index, Patience: patience}
+	k.recall = recall
 	m.table.RevokeChunk(recall, k.owner.id, m.host.Nanos(), func(answered bool) {
-		if k.revoking = false; answered {
+		if k.recall != recall { // a Pass has given the chunk to the next owner
+			return
+		}
+		if k.recall = nil; answered {
 			k.free()
 		}
 		m.host.Later(func() { m.serveChunk(k) })

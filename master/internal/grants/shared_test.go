@@ -23,9 +23,15 @@ func newShared(t *testing.T, ids ...uint64) *fixture {
 // lockChunk asks for a chunk. The result is true once that is granted.
 func (f *fixture) lockChunk(id uint64, index uint32) *bool {
 	got := new(bool)
-	f.m.LockChunk(id, f.file, index, func(granted bool) { *got = granted })
+	f.m.LockChunk(id, f.file, index, plainWaiter{got})
 	return got
 }
+
+// plainWaiter takes no lease with its chunk.
+type plainWaiter struct{ got *bool }
+
+func (w plainWaiter) Answer(granted bool) { *w.got = granted }
+func (plainWaiter) Offer(p Pass)          { p.Abort() }
 
 func TestOwnersShareAWaitersPatience(t *testing.T) {
 	f := newShared(t, a, b, c, d)

@@ -53,7 +53,7 @@ func TestSeeds(t *testing.T) {
 				return err
 			})
 			t.Logf("%+v", sum)
-			if s := sum.Shared; kind.name == "parallel" && runs >= kind.seeds && min(s.Beside, s.Yields, s.Syncs) < 3*runs {
+			if s := sum.Shared; kind.name == "parallel" && runs >= kind.seeds && min(s.Beside, s.Yields, s.Syncs, 3*s.Passed) < 3*runs {
 				t.Errorf("%d seeds have shared W too rarely: %+v", runs, s)
 			}
 			if s := sum.Warm; kind.name == "warm" && runs >= kind.seeds && min(s.Unlisted, s.Together, s.Returned, 4*s.Presumed) < runs {
@@ -124,6 +124,7 @@ func (s *Stats) add(o *Stats) {
 	s.Warm.Returned, s.Warm.Presumed = s.Warm.Returned+o.Warm.Returned, s.Warm.Presumed+o.Warm.Presumed
 	a, b := &s.Shared, &o.Shared
 	a.Writes, a.Syncs, a.Stats, a.Yields, a.Beside = a.Writes+b.Writes, a.Syncs+b.Syncs, a.Stats+b.Stats, a.Yields+b.Yields, a.Beside+b.Beside
+	a.Passed, a.Returned = a.Passed+b.Passed, a.Returned+b.Returned
 	a.Killed, a.Lost, a.Regained = a.Killed+b.Killed, a.Lost+b.Lost, a.Regained+b.Regained
 	for path, n := range o.Stripes {
 		s.Stripes[path] += n

@@ -32,6 +32,7 @@ func (answered) Abandoned() bool { return false }
 func (m mountHost) Call(_ context.Context, req, reply wire.Message, install func(fileproto.Call, error)) error {
 	w := m.w
 	var timed *file
+	m.checkRequest(req)
 	switch req := req.(type) {
 	case *wire.SetAttr:
 		timed = m.file(req.Ino)
@@ -49,6 +50,9 @@ func (m mountHost) Call(_ context.Context, req, reply wire.Message, install func
 		}
 		if timed != nil {
 			timed.timing--
+		}
+		if r, ok := reply.(*wire.ChunkReply); ok && err == nil && r.Lease != nil {
+			w.stats.Shared.Passed++
 		}
 		if install != nil {
 			install(answered{k}, err)

@@ -2,11 +2,13 @@ package data
 
 import (
 	"io"
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/data/stripe"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
@@ -20,6 +22,7 @@ type SharedStats struct {
 	Writes, Syncs, Stats, Yields int
 	Beside                       int // writes while another mount had unsecured ones in another chunk
 	Killed, Lost, Regained       int // mounts that died with it; that lost it with unwritten data, and wrote that after all
+	Passed, Returned             int // leases that came with a chunk; that the master ended, since they could not
 }
 
 // RunInParallel is a run of one of the other kinds in which several mounts write the same files.
@@ -113,6 +116,42 @@ func (m *mount) yieldChunk(msg *wire.RecallChunk, answer func()) {
 		answer()
 		m.w.moment()
 	})
+}
+
+// tally counts what the hand-overs of chunks cost.
+type tally struct {
+	leases, syncs int // requests to the master; rounds of requests to replicas
+	recoveries    int // of leases
+}
+
+// checkRequest precedes a request of package fileproto.
+func (m *mount) checkRequest(req wire.Message) {
+	switch req := req.(type) {
+	case *wire.Lease:
+		m.w.tally.leases++
+	case *wire.Commit:
+		for _, told := range req.Files {
+			f := m.file(told.Ino)
+			for _, index := range told.Yielded {
+				inside := func(g *cachedPage) bool { return g.off/chunk.Size == uint64(index) }
+				if f.proto.MayWrite(index) || slices.ContainsFunc(f.cache.pages, inside) {
+					m.w.Failf("%s passes on chunk %d of inode %d, which it still writes or caches", m.host, index, f.ino)
+				}
+			}
+		}
+	}
+}
+
+// countLeaseEnd follows an operation of the changelog.
+func (w *world) countLeaseEnd(op state.Op) {
+	switch op := op.(type) {
+	case *state.LeaseDrop:
+		w.tally.recoveries++
+	case *state.SharedCommit:
+		if op.Files[0].Mtime == math.MinInt64 {
+			w.stats.Shared.Returned++
+		}
+	}
 }
 
 // wroteShared precedes wrote for a write under a shared W. Those who have written the chunk before have delivered that.

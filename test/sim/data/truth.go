@@ -115,7 +115,7 @@ func (t *truth) apply(e *state.Entry) {
 	if res.Code != status.OK || res.Repeat {
 		return
 	}
-	if striped && t.w.coding != nil {
+	if t.w.countLeaseEnd(e.Op); striped && t.w.coding != nil {
 		t.w.coding.logged(path, e.Op)
 	}
 	if t.w.plan.lives {

@@ -45,6 +45,7 @@ type world struct {
 	narrow  map[[2]int]bool // from one host to another large packets are lost
 	truth   truth
 	stats   Stats
+	tally   tally
 	marks   map[mark]bool // that it has reached
 
 	operator *operator   // nil: the plan has no chores

@@ -169,6 +169,7 @@ func (f *file) hardenChunk(h writeback.Hardening) {
 	for open > 0 {
 		cond.Wait(f.m.w.Run)
 	}
+	f.m.w.tally.syncs++
 	h.Hardened(errs)
 	f.unlock()
 }

@@ -24,7 +24,7 @@ func all() []aimed {
 	list = append(list, conditionMutations...)
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
-		sizeMutations,
+		sizeMutations, passMutations,
 		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
 		publishMutations, lifeMutations(), rareLifeMutations, lastMutations, keptMutations, cacheMutations, nameMutations, rareMutations, walMutations, ssdMutations,
 		lostLogMutations, absenceMutations, memoryMutations, shutdownMutations)

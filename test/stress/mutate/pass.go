@@ -1,0 +1,25 @@
+package main
+
+var passes = [][]string{{"./test/sim/data", "-run", "^TestPass"}}
+
+// passMutations break the hand-over of a chunk by its owner's Commit.
+var passMutations = []aimed{
+	{mutation{"pass-with-pages", "a Commit passes a chunk on while the kernel has its pages", "internal/mount/fileproto/share.go",
+		"		d.Chunk(index).PushLast()\n", "		k.dropped = true\nf.deliverChunk(index)\n"}, passes},
+	{mutation{"pass-unasked", "the master takes any Commit for the answer to a revocation", "master/acquire_chunk.go",
+		"slices.Contains(f.Yielded, end.Index) &&", "(slices.Contains(f.Yielded, end.Index) || true) &&"}, passes},
+	{mutation{"pass-late-answer", "the former owner's answer takes the chunk from the next", "master/internal/grants/shared.go",
+		"if k.recall != recall {", "if false {"}, passes},
+	{mutation{"pass-to-revoked", "a lease is left to a mount that is giving W back", "master/acquire_chunk.go",
+		"case !p.Wanted() || ", "case "}, passes},
+	{mutation{"pass-to-dead", "a lease is left to a mount without a connection", "master/acquire_chunk.go",
+		"|| !r.reachable() || !l.chunks", "|| !l.chunks"}, passes},
+	{mutation{"pass-lost-reply", "a new leader recovers a lease whose reply was lost", "master/acquire_chunk.go",
+		"case r.logged() && ", "case false && "}, passes},
+	{mutation{"pass-idle-lease", "a mount keeps a lease for which no write has come", "client/writeback/yield.go",
+		"	f.Use(now, loc.Index).Lease(*loc)\n", ""}, passes},
+	{mutation{"pass-resent", "a mount sends a chunk's bytes again after it has passed it on", "internal/mount/fileproto/regain.go",
+		" && !f.share.undelivered", ""}, passes},
+	{mutation{"pass-cuts-streams", "writers that do not pause get no time slices after a job in lockstep", "internal/sched/timeslice/burst.go",
+		"wrong && b.wrong {", "false {"}, passes},
+}
