@@ -54,15 +54,14 @@ static int goes_on(long calls) {
 	return more;
 }
 
-// check_aggregators ends a run in which ROMIO sees fewer hosts than ranks: one would write for the others, without hints.
-static void check_aggregators(MPI_File file) {
-	MPI_Info info;
-	char hosts[16];
-	int counted;
-	MPI(MPI_File_get_info(file, &info));
-	MPI(MPI_Info_get(info, "cb_nodes", sizeof hosts - 1, hosts, &counted));
-	must(counted && atoi(hosts) == ranks, "the ranks do not have a host name each");
-	MPI(MPI_Info_free(&info));
+// check_hosts ends a run in which ranks share a host name. ROMIO would then have one write for the others, whatever the hints.
+static void check_hosts(void) {
+	char own[MPI_MAX_PROCESSOR_NAME] = {0}, all[ranks][MPI_MAX_PROCESSOR_NAME];
+	int length;
+	MPI(MPI_Get_processor_name(own, &length));
+	MPI(MPI_Allgather(own, sizeof own, MPI_CHAR, all, sizeof own, MPI_CHAR, MPI_COMM_WORLD));
+	for (int other = 0; other < rank; other++)
+		must(strcmp(own, all[other]) != 0, "another rank has the same host name");
 }
 
 // write_mpiio and write_hdf5 return the number of calls.
@@ -71,7 +70,6 @@ static long write_mpiio(const char *path) {
 	MPI_File file;
 	long calls = 0;
 	MPI(MPI_File_open(MPI_COMM_WORLD, path, MPI_MODE_CREATE | MPI_MODE_WRONLY, MPI_INFO_NULL, &file));
-	check_aggregators(file);
 	for (; goes_on(calls); calls++) {
 		long block = calls * ranks + rank;
 		fill(words, block);
@@ -146,6 +144,7 @@ int main(int argc, char **argv) {
 	int hdf5 = strcmp(argv[1], "hdf5") == 0;
 	most_calls = (atol(argv[3]) << 20) / BLOCK / ranks;
 	must((hdf5 || strcmp(argv[1], "mpiio") == 0) && most_calls > 0, usage);
+	check_hosts();
 
 	MPI(MPI_Barrier(MPI_COMM_WORLD));
 	double began = MPI_Wtime();
