@@ -1,6 +1,9 @@
 package main
 
-var passes = [][]string{{"./test/sim/data", "-run", "^TestPass"}}
+var (
+	passes     = [][]string{{"./test/sim/data", "-run", "^TestPass"}}
+	passChecks = [][]string{{"./master/internal/chunks", "-run", "^TestMayPass$|^TestPassed"}}
+)
 
 // passMutations break the hand-over of a chunk by its owner's Commit.
 var passMutations = []aimed{
@@ -16,7 +19,13 @@ var passMutations = []aimed{
 		"|| !r.reachable() || !l.chunks", "|| !l.chunks"}, passes},
 	{mutation{"pass-lost-reply", "a new leader recovers a lease whose reply was lost", "master/acquire_chunk.go",
 		"case r.logged() && ", "case false && "}, passes},
-	{mutation{"pass-idle-lease", "a mount keeps a lease for which no write has come", "client/writeback/yield.go",
+	{mutation{"pass-untrimmed", "a lease is passed on a chunk with bytes that do not count", "master/internal/chunks/leases_pass.go",
+		" && k.Valid == chunk.Size", ""}, passChecks},
+	{mutation{"pass-before-repair", "leases follow each other while a copy waits to be replaced", "master/internal/chunks/leases_pass.go",
+		"sound && !wanted", "(sound || !wanted)"}, passChecks},
+	{mutation{"pass-too-few-copies", "a passed lease is granted with too few copies", "master/internal/chunks/leases_pass.go",
+		" && len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino)", ""}, passChecks},
+	{mutation{"pass-idle-lease", "a mount overlooks the lease that has come with a chunk", "client/writeback/yield.go",
 		"	f.Use(now, loc.Index).Lease(*loc)\n", ""}, passes},
 	{mutation{"pass-resent", "a mount sends a chunk's bytes again after it has passed it on", "internal/mount/fileproto/regain.go",
 		" && !f.share.undelivered", ""}, passes},
