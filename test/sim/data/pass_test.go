@@ -128,6 +128,7 @@ func TestPassThatFails(t *testing.T) {
 		},
 		"dead mount": func(w *world, r *ranks, _ *masterHost) {
 			w.mounts[0].kill()
+			w.Pass(sessionLease/2, nil) // it keeps W so long
 			w.mounts[0], r.running = w.mounts[0].host.startMount(0), 0
 		},
 		"failover": func(w *world, r *ranks, leader *masterHost) {
