@@ -148,7 +148,7 @@ func (w *world) countLeaseEnd(op state.Op) {
 	case *state.LeaseDrop:
 		w.tally.recoveries++
 	case *state.SharedCommit:
-		if op.Files[0].Mtime == math.MinInt64 {
+		if f := op.Files[0]; f.Mtime == math.MinInt64 && f.Ended[0].Chunk != 0 { // else a recovery counts pages
 			w.stats.Shared.Returned++
 		}
 	}
