@@ -200,6 +200,7 @@ var rooms = map[string][]string{
 
 	"master/internal/barrier":     {"inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/wait"},
 	"master/internal/snapkeeper":  {"codec", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/security/access", "master/internal/barrier", "master/internal/wait"},
+	"master/internal/namelog":     {"inode"},
 	"master/internal/contention":  {"inode", "internal/sched/timeslice"},
 	"master/internal/throttle":    {"wire", "master/state", "internal/sched/fair"},
 	"master/internal/keys":        {"status", "wire", "master/state"},
@@ -252,7 +253,7 @@ var pure = []string{
 	"master/internal/report",
 	"master/internal/wait",
 	"master/internal/walltime",
-	"master/internal/contention", "internal/sched/timeslice",
+	"master/internal/contention", "internal/sched/timeslice", "master/internal/namelog",
 	"master/internal/conflict",
 	"master/internal/grants", "master/internal/glimpse", "master/internal/turns",
 	"master/internal/trash",

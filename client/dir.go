@@ -16,6 +16,7 @@ import (
 
 const (
 	dirPage      = 1024        // entries of one ReadDir
+	sharedPage   = 64          // and of the first one where a listing is kept, which lacks only the newest attributes
 	repeatWithin = time.Second // of a listing, in which ReadNames looks at no inodes and gives the prefetcher no hints
 )
 
@@ -35,6 +36,8 @@ type Dir struct {
 	page   []wire.DirEntry
 	at     uint64
 	end    bool // nothing follows page
+
+	fetches int // pages that were asked for
 
 	hints []wire.DirEntry  // a buffer of fromCache
 	run   []dircache.Entry // and one of readCached
@@ -284,15 +287,18 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 		}
 	}
 	d.n.mu.Lock()
-	bin := d.n.life.Trashed()
+	bin, req := d.n.life.Trashed(), &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage, Since: d.n.names().Since()}
+	if d.n.names().Shared() {
+		req.Max = min(dirPage, uint32(sharedPage)<<min(2*d.fetches, 8))
+	}
 	d.n.mu.Unlock()
+	d.fetches++
 	if bin {
 		if err := d.c.awaitRemovals(ctx); err != nil {
 			return err
 		}
 	}
 	var reply wire.ReadDirReply
-	req := &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage}
 	if a := d.ahead; a != nil {
 		req.Max, req.Ahead, req.IfFree, req.NoChunks = uint32(a.Max), true, a.Below, a.Bare
 	}

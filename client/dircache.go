@@ -15,7 +15,6 @@ type dirState struct {
 	kernel kernelNames
 
 	parent inode.Ino // known under R; 0: it is not
-	lost   int64     // monotonic: when D was last revoked; 0: never
 	passed int64     // monotonic: when a listing last ended that had the attributes of its entries; 0: never
 	ahead  uint64    // the cookie after the last page that the prefetcher has listed
 
@@ -49,7 +48,10 @@ func (n *node) names() *dircache.Dir {
 const lentSlack = 5e9
 
 // dropNames forgets all names, if n is a directory. tellNames passes that on to the kernel. mu is held.
-func (n *node) dropNames() {
+func (n *node) dropNames() { n.voidNames((*dircache.Dir).Drop) }
+
+// voidNames is dropNames with another way to forget them. mu is held.
+func (n *node) voidNames(forget func(*dircache.Dir)) {
 	d := n.dir
 	if d == nil {
 		return
@@ -57,7 +59,7 @@ func (n *node) dropNames() {
 	if n.c.notifier() != nil && n.c.now() < d.kernel.until+lentSlack {
 		d.kernel.voided = append(d.kernel.voided, d.names.Names()...)
 	}
-	d.names.Drop()
+	forget(&d.names.Dir)
 	d.ahead = 0
 	n.c.prefetch.forget(n.ino)
 }

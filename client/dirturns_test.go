@@ -47,7 +47,7 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 }
 
 // fillInTurns has mounts fill their root for some seconds, or until each has made enough names in a turn without a
-// request, which it adds to unasked. Each also tries the name that another has made last, which no filter may deny.
+// request, which it adds to unasked. Each also tries the name that another has made last, which no kept listing may deny.
 func fillInTurns(t *testing.T, clients []*Client, unasked []atomic.Int64) (enough bool) {
 	served := func() bool {
 		for rank := range unasked {

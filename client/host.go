@@ -45,6 +45,14 @@ func (h host) Invalidate(items []*fileproto.Revocation)   { h.c.notifyRecall(ite
 func (h host) Connected() uint64 { return h.c.connected.Load() }
 func (h host) CountNames(n int)  { h.c.table.names.Add(int64(n)) }
 func (h host) Crowded() bool     { return h.c.table.crowded() }
+func (h host) CountListed(n int) { h.c.table.listed.Add(int64(n)) }
+
+func (h host) ListingRoom() int {
+	if !h.c.ses.Features().Has(wire.Release7) {
+		return 0
+	}
+	return int(listedMost*h.c.table.limit.Load() - h.c.table.listed.Load())
+}
 
 func (h host) InvalidateChunk(f *fileproto.Inode, index uint32) {
 	h.c.notifyChunk(nodeOf(f).ino, index)

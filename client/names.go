@@ -44,16 +44,22 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 		}
 	}
 	p.mu.Lock()
-	bin := p.life.Trashed()
+	bin, req := p.life.Trashed(), &wire.Lookup{Parent: parent, Name: name}
+	p.names().BeginLookup(req)
 	p.mu.Unlock()
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.dir.names.EndLookup(req)
+	}()
 	if bin {
 		if err := c.awaitRemovals(ctx); err != nil {
 			return Node{}, err
 		}
 	}
-	err := c.ses.Do(ctx, &wire.Lookup{Parent: parent, Name: name}, &reply, func(k *session.Call, err error) {
+	err := c.ses.Do(ctx, req, &reply, func(k *session.Call, err error) {
 		if err == nil {
-			out = c.installEntry(k, parent, name, &reply)
+			out = c.installEntry(k, req, &reply)
 		}
 	})
 	if err != nil {
@@ -73,7 +79,7 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	p.mu.Lock()
 	ino, ok := p.names().Lookup(name)
 	ttl := p.lend(name, ino)
-	writes := p.holdsW()
+	writes := p.holdsW() && !p.dir.names.Shared() // else other mounts have made most of the files
 	p.mu.Unlock()
 	if !ok {
 		return c.cachedAfter(ctx, p.ino, p, name)
@@ -110,19 +116,19 @@ func (c *Client) cachedAfter(ctx context.Context, missed inode.Ino, p *node, nam
 }
 
 // installEntry takes over the answer to a Lookup, on the read goroutine.
-func (c *Client) installEntry(k *session.Call, parent inode.Ino, name string, r *wire.EntryReply) Node {
+func (c *Client) installEntry(k *session.Call, req *wire.Lookup, r *wire.EntryReply) Node {
 	var out Node
 	if r.Found {
 		out = c.installNode(k, r)
 		c.withNode(r.Attr.Ino, (*node).askedFor)
 	}
-	p := c.table.get(parent)
+	p := c.table.get(req.Parent)
 	defer p.unpin()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.grant(k, r.DirRights, inode.W)
-	if p.names().Install(k.Num(), dircache.Found(name, r)) {
-		out.EntryTTL = p.lend(name, r.Attr.Ino)
+	if p.names().Install(k.Num(), dircache.Found(req, r)) {
+		out.EntryTTL = p.lend(req.Name, r.Attr.Ino)
 	}
 	return out
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/data/class"
+	"github.com/varvefs/varve/internal/mount/dircache"
 	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/internal/mount/nameproto"
 	"github.com/varvefs/varve/status"
@@ -115,8 +116,7 @@ func (n nodeOwner) Revoking(it *fileproto.Revocation) {
 	case len(it.Names) > 0:
 		n.dir.names.Revoke(it.Names...)
 	case it.Gone&inode.D != 0:
-		n.dropNames()
-		n.dir.lost = n.c.now()
+		n.voidNames((*dircache.Dir).Suspend)
 	}
 }
 

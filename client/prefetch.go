@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/internal/prefetch"
@@ -23,10 +22,8 @@ import (
 // time moves, and a failure is left to the program's own request. Other mounts lose nothing, except that closed files give
 // W back early in a directory in which lookups keep missing.
 
-const (
-	listAfterLoss = time.Second // in which a mount that has lost D and has W again lists nothing ahead
-	listedPart    = 8           // a directory with more than this part of the table of inodes would displace it
-)
+// listedPart is the part of the table of inodes from which a directory would displace it.
+const listedPart = 8
 
 // prefetcher guards the policy. Its methods may be called with a node's mu or table.mu held, and do not wait.
 type prefetcher struct {
@@ -105,8 +102,8 @@ func (p *prefetcher) miss(n *node, l prefetch.Lookup) {
 		return
 	}
 	size := int(n.attr.Size)
-	inTurns := n.can(inode.W) && n.dir.lost != 0 && p.c.now() < n.dir.lost+int64(listAfterLoss) // the next would void it
-	if inTurns || int64(size) > p.c.table.limit.Load()/listedPart {
+	fills := l.Ino == 0 && n.can(inode.W) && n.dir.names.Shared() // the master sends names, and creates need no attributes
+	if fills || int64(size) > p.c.table.limit.Load()/listedPart {
 		size = 0
 	} else if !n.known {
 		size = prefetch.PageSize + 1 // it may be large

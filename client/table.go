@@ -20,6 +20,7 @@ type table struct {
 	evicted []evictedNode // whose capabilities have yet to go back
 	ticks   atomic.Uint32 // see shed.go
 	names   atomic.Int64  // names cached in all directories
+	listed  atomic.Int64  // names in the listings of shared directories
 	made    atomic.Uint64 // nodes so far
 
 	active   activeSet
@@ -43,6 +44,7 @@ func newTable(c *Client, limit int64) *table {
 const (
 	namesEvict = 4
 	namesMost  = 16
+	listedMost = 4 // in the listings of shared directories, which count apart
 )
 
 // crowded says whether there are so many names that no other should be kept.
@@ -116,7 +118,7 @@ func (t *table) remove(n *node) {
 	t.byUse.Unlink(n)
 	delete(t.nodes, n.ino)
 	if n.dir != nil {
-		t.names.Add(-int64(n.dir.names.Len()))
+		n.dir.names.Drop()
 		t.c.prefetch.forget(n.ino)
 	}
 	t.versions.keep(n, t.limit.Load())

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/internal/data/stripe"
 	"github.com/varvefs/varve/internal/sched/optim"
 	"github.com/varvefs/varve/internal/security/auth"
+	"github.com/varvefs/varve/master/internal/namelog"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/memory"
 )
@@ -53,6 +54,7 @@ type Config struct {
 	Beat            time.Duration // between two beats of a chunkserver; default 1 s
 	OrderLimit      time.Duration // a chunkserver that has not carried out an order by then has failed it; default 2 min
 	RepairChunkSize uint32        // for simulations: bytes that repair assumes of each chunk; default: by its file
+	NameLogBytes    int           // for simulations: of the changed names that are kept for a directory; default 1 MiB
 	BalanceSettle   time.Duration // for simulations: how long rebalancing waits for reports of space; default 10 s
 	StripeDelay     time.Duration // how long a chunk rests before it is coded, or its overlay folded; default 5 min
 	StripeMin       uint32        // for tests and simulations: bytes from which a chunk is coded; default 1 MiB
@@ -122,6 +124,7 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.SessionKeep, max(time.Hour, absentAfter*c.SessionLease))
 	def(&c.RecallLimit, 2*time.Minute)
 	def(&c.RightsLimit, 500_000)
+	def(&c.NameLogBytes, namelog.DirBytes)
 	def(&c.Capabilities, 4_000_000)
 	def(&c.RepairDelay, 10*time.Second)
 	def(&c.RepairPerServer, 4)

@@ -94,8 +94,8 @@ func TestEnrolNamesNoOtherInode(t *testing.T) {
 	mt.fails(&wire.GetAttr{Ino: x.secret.dir}, status.Stale)
 }
 
-// A name filter goes only to a mount that may list the directory.
-func TestNameFilterNeedsTheRightToList(t *testing.T) {
+// A difference or a page of names goes only to a mount that may list the directory.
+func TestNamesNeedTheRightToList(t *testing.T) {
 	x, limits := newTwoSides(t, nil), auth.NoLimits
 	limits.Disabled = auth.Readdir
 	loadExport(t, x.m, exports.Line{Limits: limits})

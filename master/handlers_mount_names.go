@@ -60,25 +60,11 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	if found {
 		l.describe(q.s, ino, reply)
 		l.show(q, &reply.Attr)
-	} else if reply.DirRights&inode.D != 0 {
-		reply.Names = l.filterNames(q, &parent)
+	} else {
+		reply.Page = l.namePage(q.s, &parent, reply.DirRights, m.Fill)
 	}
+	reply.Difference = l.difference(q.s, m.Parent, reply.DirRights, m.Since)
 	l.reply(q, reply)
-}
-
-// filterNames spares a mount the lookups of the names that it makes in its time slice.
-// It shows no more than a listing, which a credential may not allow, and which hides names in the trash.
-func (l *loop) filterNames(q *request, dir *inode.Attr) wire.NameFilter {
-	if dir.Flags&inode.Trashed != 0 || dir.Size > wire.MaxFiltered || !q.conn.Has(wire.Release5) ||
-		l.conflicts.MarkedByOthers(dir.Ino, q.s.id) || !l.caps.FirstMisses(q.s.id, dir.Ino) || !q.s.mayList(dir.Ino) {
-		return nil
-	}
-	filter := wire.NewNameFilter(int(dir.Size))
-	q.s.readDir(l.st, dir.Ino, 0, func(name string, _ uint64, _ inode.Ino) bool {
-		filter.Add(name)
-		return true
-	})
-	return filter
 }
 
 // describe fills in what a mount wants to know of an inode that it has found:
@@ -537,6 +523,7 @@ func (l *loop) describePage(q *request, m *wire.ReadDir, reply *wire.ReadDirRepl
 	} else {
 		reply.DirRights = l.caps.GrantNames(q.s.id, m.Ino)
 	}
+	reply.Difference = l.difference(q.s, m.Ino, reply.DirRights, m.Since)
 	if m.Ahead && !m.NoChunks {
 		reply.Chunks = make([]wire.ChunkLoc, min(len(reply.Entries), maxLocated))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/master/internal/clone"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/events"
+	"github.com/varvefs/varve/master/internal/namelog"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
@@ -30,6 +31,8 @@ func (l *loop) resetParts() {
 	}
 	l.confine.SetState(l.st)
 	l.memory.follow(l.st)
+	l.nameLog = namelog.New(l.cfg.NameLogBytes)
+	state.WatchNames(l.st, l.nameLog.Changed)
 	h := host{l}
 	l.events = events.New(h, l.st)
 	l.credentials = credentials.New(credentialHost{h}, l.st)

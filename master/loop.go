@@ -22,6 +22,7 @@ import (
 	"github.com/varvefs/varve/master/internal/glimpse"
 	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/history"
+	"github.com/varvefs/varve/master/internal/namelog"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
@@ -75,6 +76,7 @@ type loop struct {
 	caps       *grants.Manager
 	glimpses   *glimpse.Table
 	conflicts  *conflict.Table
+	nameLog    *namelog.Table
 	grace      grace
 	narrowAt   time.Time // see narrowPace
 	locks      *locks.Table

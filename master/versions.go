@@ -27,17 +27,23 @@ func (q *request) addVersions(l *loop, m wire.Message) {
 		return versions.Of(q.s.shownDir(l.st, ino))
 	}
 	add := func(a *inode.Attr, held inode.Rights) { a.Version = of(a.Ino, held) }
+	ofDir := func(dir inode.Ino, held inode.Rights) inode.Version { // the mount may keep its listing at this version
+		v := of(dir, held)
+		l.nameLog.Told(dir, v)
+		return v
+	}
+	addDir := func(a *inode.Attr, held inode.Rights) { a.Version = ofDir(a.Ino, held) }
 	switch m := m.(type) {
 	case *wire.AttrReply:
 		add(&m.Attr, m.Rights)
 	case *wire.EntryReply:
 		add(&m.Attr, m.Rights)
-		add(&m.Parent, m.DirRights)
+		addDir(&m.Parent, m.DirRights)
 		if lookup, ok := q.m.(*wire.Lookup); ok {
-			m.DirVersion = of(lookup.Parent, m.DirRights)
+			m.DirVersion = ofDir(lookup.Parent, m.DirRights)
 		}
 	case *wire.ReadDirReply:
-		m.DirVersion = of(q.m.(*wire.ReadDir).Ino, m.DirRights)
+		m.DirVersion = ofDir(q.m.(*wire.ReadDir).Ino, m.DirRights)
 		for i := range m.Entries {
 			add(&m.Entries[i].Attr, m.Entries[i].Rights)
 		}
@@ -47,11 +53,11 @@ func (q *request) addVersions(l *loop, m wire.Message) {
 		}
 	case *wire.RemoveReply:
 		add(&m.Attr, m.Rights)
-		add(&m.Parent, m.DirRights)
+		addDir(&m.Parent, m.DirRights)
 	case *wire.RenameReply:
 		add(&m.Moved, m.Rights)
-		add(&m.Parent, m.DirRights)
-		add(&m.NewParent, m.NewDirRights)
+		addDir(&m.Parent, m.DirRights)
+		addDir(&m.NewParent, m.NewDirRights)
 	case *wire.CommitReply:
 		for i := range m.Attrs {
 			if a := &m.Attrs[i]; a.Kind == inode.File { // else it may be outside the root of the credential

@@ -1,7 +1,8 @@
 package wire
 
 // NameFilter is a Bloom filter of the names in a directory. A name sets filterProbes bits: with a and b the lower and
-// the upper half of its hash (FNV-1a of 64 bits, mixed once more), the bits a + i*b modulo the length.
+// the upper half of its hash (FNV-1a of 64 bits, mixed once more), the bits a + i*b modulo the length. Only
+// masters of 0.5.0 and 0.6.0 send one.
 type NameFilter []byte
 
 const (

@@ -68,12 +68,18 @@ func (m *ReserveReply) Fields(c *codec.Codec) {
 type Lookup struct {
 	Parent inode.Ino
 	Name   string
+	Since  Since // with the feature Release7
+	Fill   Fill  // with the feature Release7
 }
 
 func (*Lookup) Kind() Kind { return KindLookup }
 func (m *Lookup) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Parent)
 	c.Str(&m.Name, maxName)
+	if has(c, Release7) {
+		m.Since.fields(c)
+		m.Fill.fields(c)
+	}
 }
 
 // EntryReply answers Lookup, Make, Link. Rights are now held on the inode,
@@ -90,13 +96,16 @@ type EntryReply struct {
 	Lease     bool
 	Chunks    []ChunkLoc
 	Target    []byte // of a symbolic link
-	// Names may come with D for a name that was not found. What it lacks is absent, too. With the feature Release5.
+	// Names comes only from masters of 0.5.0 and 0.6.0, and mounts ignore it. With the feature Release5.
 	Names NameFilter
 	// Cookie is that of the name that a change has made, as in DirEntry; 0: not known. With the feature Release6.
 	Cookie uint64
 	// DirVersion is that of the directory of a Lookup. With the feature Release6.
 	DirVersion inode.Version
 	AsOf
+	// Difference and Page answer Lookup.Since and Lookup.Fill, or are nil. With the feature Release7.
+	Difference *Difference
+	Page       *NamePage
 }
 
 func (*EntryReply) Kind() Kind { return KindEntryReply }
@@ -122,6 +131,10 @@ func (m *EntryReply) Fields(c *codec.Codec) {
 		codec.Uint(c, &m.DirVersion)
 	}
 	m.fields(c)
+	if has(c, Release7) {
+		codec.Optional(c, &m.Difference)
+		codec.Optional(c, &m.Page)
+	}
 }
 
 // Make creates an inode of any kind under Name; an empty Name makes a file
@@ -355,6 +368,7 @@ type ReadDir struct {
 	// With Ahead and the feature Release6: IfFree asks no writer of a file, and fails with status.Busy if another mount
 	// has W on the directory. NoChunks leaves the Chunks out of the reply.
 	IfFree, NoChunks bool
+	Since            Since // with the feature Release7
 }
 
 func (*ReadDir) Kind() Kind { return KindReadDir }
@@ -370,6 +384,9 @@ func (m *ReadDir) Fields(c *codec.Codec) {
 	if has(c, Release6) {
 		c.Bool(&m.IfFree)
 		c.Bool(&m.NoChunks)
+	}
+	if has(c, Release7) {
+		m.Since.fields(c)
 	}
 }
 
@@ -392,6 +409,7 @@ type ReadDirReply struct {
 	// DirVersion is that of the directory. With the feature Release6.
 	DirVersion inode.Version
 	AsOf
+	Difference *Difference // answers ReadDir.Since, or is nil. With the feature Release7
 }
 
 func (*ReadDirReply) Kind() Kind { return KindReadDirReply }
@@ -412,4 +430,7 @@ func (m *ReadDirReply) Fields(c *codec.Codec) {
 		codec.Uint(c, &m.DirVersion)
 	}
 	m.fields(c)
+	if has(c, Release7) {
+		codec.Optional(c, &m.Difference)
+	}
 }

@@ -68,6 +68,7 @@ type State struct {
 	leased      leaseIndex
 	incomplete  []incompleteCopy // the latest; in no image
 	copying     *copying         // a snapshot that is being made, nil: there is none
+	nameWatcher func(dir inode.Ino, name []byte)
 }
 
 // header is the part of a State that is a handful of numbers.

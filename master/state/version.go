@@ -86,10 +86,18 @@ func (s *State) nameSum(e *edgeRec) uint64 {
 	return hashBytes(mix(s.head.seed^e.place())+mix(uint64(e.child)), s.nameOf(e))
 }
 
+// WatchNames has s call fn for each name that is made, removed or given another inode or cookie, in the middle of the
+// operation. fn must not use s, nor keep name.
+func WatchNames(s *State, fn func(dir inode.Ino, name []byte)) { s.nameWatcher = fn }
+
 // toggleName adds an edge to the sum of its directory, or takes it out again.
 func (s *State) toggleName(edge uint32) {
 	e := s.edges.at(edge)
-	s.dirs.mut(s.inodes.at(e.parent).ext).sum ^= s.nameSum(e)
+	dir := s.inodes.at(e.parent)
+	s.dirs.mut(dir.ext).sum ^= s.nameSum(e)
+	if s.nameWatcher != nil {
+		s.nameWatcher(dir.number(e.parent), s.nameOf(e))
+	}
 }
 
 // loadNameSums computes dirRec.sum, in parts that may run side by side.

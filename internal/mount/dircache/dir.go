@@ -17,6 +17,10 @@ type Host interface {
 	// CountNames adjusts the count of cached names in all directories. Crowded reports whether the count is too high.
 	CountNames(int)
 	Crowded() bool
+	// CountListed adjusts the count of names in the listings of shared directories, which have a limit of their own.
+	// ListingRoom returns how many more they may have. It is 0 if the master sends no differences.
+	CountListed(int)
+	ListingRoom() int
 }
 
 // Entry is a name in a directory and the inode that it refers to.
@@ -42,11 +46,10 @@ type queued struct {
 
 // layer is the cached part of a directory as the master has it, without the mount's async operations.
 type layer struct {
-	names    map[string]binding
-	complete bool            // a name that is not in names does not exist
-	filter   wire.NameFilter // a name that is in neither names nor filter does not exist
-	listing  *listing        // nil: the order is not known
-	version  inode.Version   // the directory's version for which the other fields are valid
+	names    map[string]binding // all that the kernel may have
+	complete bool               // a name that is not in names does not exist
+	listing  *listing           // nil: the order is not known
+	version  inode.Version      // the directory's version for which the other fields are valid
 }
 
 // Dir is the cached names of one directory.
@@ -55,6 +58,11 @@ type Dir struct {
 	caps *caps.State
 
 	layer
+	versionCall uint64 // whose reply had layer.version
+
+	outdated outdated     // only while layer has no listing
+	asking   *wire.Lookup // the one that asks for what the listing lacks
+
 	overlay map[string]queued
 	locked  []string
 }
@@ -82,8 +90,17 @@ func (d *Dir) meaning(name string) (ino inode.Ino, known bool) {
 		}
 		return q.ino, true
 	}
-	b, ok := d.names[name]
-	return b.ino, ok || d.complete || d.filter.Lacks(name)
+	b, known := d.bound(name)
+	return b.ino, known
+}
+
+// bound is meaning without the async operations.
+func (d *Dir) bound(name string) (b binding, known bool) {
+	if b, known = d.names[name]; known || d.complete || !d.listing.indexed() {
+		return b, known || d.complete
+	}
+	b, known = d.listing.index[name]
+	return b, known || d.listing.floor == 0
 }
 
 // Means reports whether name is known to refer to ino, or known not to exist if ino is 0.
@@ -98,16 +115,16 @@ func (d *Dir) Lend(name string, ino inode.Ino) bool {
 	if !d.Means(name, ino) {
 		return false
 	}
-	if ino == 0 && !d.Has(name) {
+	if !d.Has(name) {
 		if d.host.Crowded() {
 			return false
 		}
-		d.set(Entry{Name: name})
+		d.cache(name, binding{ino: ino})
 	}
 	return true
 }
 
-// Has reports whether name is cached or has unanswered async operations.
+// Has reports whether name is among Names.
 func (d *Dir) Has(name string) bool {
 	_, ok := d.names[name]
 	return ok || d.Queued(name)
@@ -127,7 +144,7 @@ func (d *Dir) Names() []string {
 	return list
 }
 
-// Len is the number of cached names, without those that only async operations have added.
+// Len is the number of Names, without those that only async operations have added.
 func (d *Dir) Len() int { return len(d.names) }
 
 // Empty reports whether no name is cached and none has unanswered async operations.
@@ -163,7 +180,7 @@ func (d *Dir) Refused(name string) {
 	d.Drop()
 }
 
-// Revoke forgets names that another mount is about to change.
+// Revoke forgets names that another mount is about to change. The listing stays as an outdated one.
 func (d *Dir) Revoke(names ...string) {
 	for _, name := range names {
 		if _, ok := d.names[name]; ok {
@@ -172,12 +189,19 @@ func (d *Dir) Revoke(names ...string) {
 		}
 		d.doubt(name)
 	}
-	d.complete, d.filter, d.listing = false, nil, nil
+	d.complete = false
+	d.outdate()
 }
 
 // Drop forgets the cached names. Names with async operations count as unknown until the master has answered the
 // operations.
 func (d *Dir) Drop() {
+	d.dropListing()
+	d.dropOutdated()
+	d.dropNames()
+}
+
+func (d *Dir) dropNames() {
 	d.host.CountNames(-len(d.names))
 	d.layer = layer{}
 	for name := range d.overlay {
@@ -194,22 +218,48 @@ func (d *Dir) doubt(name string) {
 
 // set caches an entry that the master has reported, and updates the listing.
 func (d *Dir) set(e Entry) {
-	old, had := d.names[e.Name]
-	if !had {
-		if d.names == nil {
-			d.names = make(map[string]binding)
-		}
+	d.list(e)
+	d.cache(e.Name, binding{e.Ino, e.Cookie})
+}
+
+func (d *Dir) cache(name string, b binding) {
+	if d.names == nil {
+		d.names = make(map[string]binding)
+	}
+	had := len(d.names)
+	if d.names[name] = b; len(d.names) > had {
 		d.host.CountNames(1)
 	}
-	d.names[e.Name] = binding{e.Ino, e.Cookie}
-	if d.listing == nil {
+}
+
+// list updates the listing, if there is one, before names has the entry.
+func (d *Dir) list(e Entry) {
+	l := d.listing
+	if l == nil {
 		return
 	}
-	if old.cookie != 0 && old.cookie != e.Cookie {
-		d.listing.remove(old.cookie, e.Name)
+	old, had := l.index[e.Name]
+	if !l.indexed() {
+		old = d.names[e.Name]
 	}
-	if e.Cookie != 0 && e.Cookie >= d.listing.floor {
-		d.listing.put(e)
+	if old.cookie != 0 && old.cookie != e.Cookie {
+		l.remove(old.cookie, e.Name)
+	}
+	listed := e.Cookie != 0 && e.Cookie >= l.floor
+	if listed {
+		l.put(e)
+	}
+	switch {
+	case had && listed:
+		l.index[e.Name] = binding{e.Ino, e.Cookie}
+	case had:
+		delete(l.index, e.Name)
+		d.host.CountListed(-1)
+	case listed && l.indexed():
+		l.index[e.Name] = binding{e.Ino, e.Cookie}
+		if d.host.CountListed(1); d.host.ListingRoom() < 0 {
+			d.dropListing()
+		}
 	}
 }
 

@@ -21,6 +21,8 @@ type roomyHost struct{}
 func (roomyHost) Alive() bool       { return true }
 func (roomyHost) Connected() uint64 { return 0 }
 func (roomyHost) CountNames(int)    {}
+func (roomyHost) CountListed(int)   {}
+func (roomyHost) ListingRoom() int  { return 1 << 30 }
 func (roomyHost) Crowded() bool     { return false }
 
 func TestLongListingFollowsChanges(t *testing.T) {

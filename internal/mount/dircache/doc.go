@@ -9,6 +9,9 @@
 // A listing has the master's order and cookies, also after the mount's own changes. So a reader can change between the
 // cache and the master at any entry.
 //
+// A listing outlasts a revocation as an outdated one, which answers nothing. The next lookup or page asks for the
+// difference since its version. A revocation costs only as much as the names that were used since the last one.
+//
 // When the mount returns D, the lower layer moves to the list Inactive with the directory's version. It comes back if a
 // wire.Revalidate finds that version unchanged.
 //

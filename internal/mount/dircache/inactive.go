@@ -22,13 +22,15 @@ type Contents struct {
 	target []byte
 }
 
-// Keep returns the cached names for the Inactive list, or nil if their version is unknown. Call it just before Drop.
+// Keep returns the cached names for the Inactive list, or nil if their version is unknown. Call it just before Drop or
+// Suspend, which then keeps nothing.
 func (d *Dir) Keep() *Contents {
-	if d.version == 0 {
+	if d.dropOutdated(); d.version == 0 {
 		return nil
 	}
+	d.unindex()
 	kept := &Contents{layer: d.layer}
-	kept.filter = nil // the filter is large, and only useful for one time slice
+	d.listing = nil
 	return kept
 }
 

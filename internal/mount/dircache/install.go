@@ -11,10 +11,13 @@ type Reply struct {
 	rights  inode.Rights  // on the directory. Without D the reply may not be cached, although the mount may hold D
 	version inode.Version // of the directory
 	entry   Entry
-	filter  wire.NameFilter
 	kept    *Contents
 	page    *wire.ReadDirReply
-	after   uint64 // the cookie at which page begins
+	fill    *wire.NamePage
+	after   uint64 // the cookie at which page or fill begins
+
+	difference *wire.Difference
+	since      inode.Version
 }
 
 type replyKind uint8
@@ -30,9 +33,11 @@ const (
 )
 
 // Found is the reply to the lookup of a name, which may not exist.
-func Found(name string, r *wire.EntryReply) Reply {
-	e := Entry{Name: name, Ino: r.Attr.Ino}
-	return Reply{kind: ofLookup, rights: r.DirRights, version: r.DirVersion, entry: e, filter: r.Names}
+func Found(req *wire.Lookup, r *wire.EntryReply) Reply {
+	return Reply{
+		kind: ofLookup, rights: r.DirRights, version: r.DirVersion, entry: Entry{Name: req.Name, Ino: r.Attr.Ino},
+		fill: r.Page, after: req.Fill.Cookie, difference: r.Difference, since: req.Since.Version,
+	}
 }
 
 // Page is the reply to a wire.ReadDir: a part of the listing, or a series of numbered names.
@@ -40,7 +45,10 @@ func Page(req *wire.ReadDir, r *wire.ReadDirReply) Reply {
 	if req.After != "" {
 		return Reply{kind: ofSeries, rights: r.DirRights, version: r.DirVersion, page: r}
 	}
-	return Reply{kind: ofListing, rights: r.DirRights, version: r.DirVersion, page: r, after: req.Cookie}
+	return Reply{
+		kind: ofListing, rights: r.DirRights, version: r.DirVersion, page: r, after: req.Cookie,
+		difference: r.Difference, since: req.Since.Version,
+	}
 }
 
 // Empty is a Reply that says that the directory has no names.
@@ -68,17 +76,16 @@ func Changed(e Entry, dir *inode.Attr, rights inode.Rights, async bool) Reply {
 func (d *Dir) Install(call uint64, r Reply) bool {
 	good := r.rights&inode.D != 0 && d.caps.May(inode.D) && d.caps.Fresh(call)
 	resent := call < d.host.Connected()
-	if good && !resent { // a resent call's version may include own changes whose replies are yet to be repeated
-		d.version = r.version
+	if good {
+		defer d.setVersion(call, r.version, resent) // a listing that the reply outdates keeps the version before
+		d.catchUp(r.since, r.difference)
 	}
 	switch {
 	case r.kind == ofChange || r.kind == ofAsync:
-		return d.change(r, good, resent)
+		return d.change(call, r, good, resent)
 	case !good:
 	case r.kind == ofLookup:
-		if r.filter != nil {
-			d.filter = r.filter
-		}
+		d.fill(r.after, r.fill)
 		d.learn(r.entry)
 	case r.kind == ofEmpty:
 		d.complete = true
@@ -92,10 +99,16 @@ func (d *Dir) Install(call uint64, r Reply) bool {
 	return good
 }
 
+func (d *Dir) setVersion(call uint64, v inode.Version, resent bool) {
+	if d.version, d.versionCall = v, call; resent { // v may include own changes whose replies are yet to be repeated
+		d.version = 0
+	}
+}
+
 // change applies the reply to the mount's own change of a name. If resent is set, the master may have executed the
 // change long ago, and only repeats the result.
-func (d *Dir) change(r Reply, good, resent bool) bool {
-	e := r.entry
+func (d *Dir) change(call uint64, r Reply, good, resent bool) bool {
+	e, versioned := r.entry, good || d.version == 0
 	good = good && !resent && d.hasRoom(e.Name)
 	if r.kind == ofAsync {
 		// If D has covered the name all the time, the kernel may have cached it, so it stays. Otherwise the operation
@@ -105,12 +118,18 @@ func (d *Dir) change(r Reply, good, resent bool) bool {
 			e.Ino = q.ino // a repeated reply may lack the inode
 		}
 	}
+	switch {
+	case resent, good && e.Ino != 0 && e.Cookie == 0: // masters before wire.Release6 send no cookie
+		d.dropListing()
+	case good && versioned:
+	case call == d.versionCall: // the listing has one name of a rename and the version after it, and would lack the other
+		d.dropListing()
+	default:
+		d.outdate()
+	}
 	if !good {
 		d.Revoke(e.Name)
 		return false
-	}
-	if resent || e.Ino != 0 && e.Cookie == 0 { // masters before wire.Release6 send no cookie
-		d.listing = nil
 	}
 	d.set(e)
 	return true
@@ -121,6 +140,7 @@ func (d *Dir) change(r Reply, good, resent bool) bool {
 func (d *Dir) Failed(call uint64, name string) bool {
 	resent := call < d.host.Connected()
 	if resent {
+		d.dropListing()
 		d.Revoke(name)
 	}
 	return resent
@@ -132,6 +152,8 @@ func (d *Dir) restore(kept layer) bool {
 	if d.complete && (d.listing != nil || !kept.complete) || d.host.Crowded() {
 		return false
 	}
+	d.dropListing()
+	d.dropOutdated()
 	learned := d.names
 	d.host.CountNames(len(kept.names) - len(learned))
 	d.layer = kept
@@ -147,18 +169,17 @@ func (d *Dir) hasRoom(name string) bool { return !d.host.Crowded() || d.Has(name
 
 // learn caches an entry from a lookup or a listing.
 func (d *Dir) learn(e Entry) {
-	old, had := d.names[e.Name]
 	if !d.hasRoom(e.Name) {
-		d.Revoke()
+		d.dropListing()
+		d.complete = false
 		return
 	}
-	if e.Cookie == 0 {
-		if had && old.ino == e.Ino {
+	if old, known := d.bound(e.Name); known && e.Cookie == 0 {
+		if old.ino == e.Ino {
+			d.cache(e.Name, old)
 			return
 		}
-		if had || d.complete && e.Ino != 0 { // the entry contradicts the listing
-			d.listing = nil
-		}
+		d.dropListing() // the entry contradicts it
 	}
 	d.set(e)
 }
@@ -172,14 +193,12 @@ func (d *Dir) learnAll(entries []wire.DirEntry) {
 
 // extend caches a page of the listing. The cached listing grows by the page unless that would leave a gap.
 func (d *Dir) extend(after uint64, page *wire.ReadDirReply) {
-	if after == 0 && d.listing == nil {
-		d.listing = &listing{floor: start}
-	}
+	d.beginListing(after)
 	last := position(after)
 	for i := range page.Entries {
 		cookie := page.Entries[i].Cookie
 		if cookie >= last { // cookies do not descend, as in .snapshot
-			d.listing = nil
+			d.dropListing()
 		}
 		last = cookie
 	}
@@ -190,5 +209,12 @@ func (d *Dir) extend(after uint64, page *wire.ReadDirReply) {
 		l.floor = min(l.floor, last)
 	}
 	d.learnAll(page.Entries)
-	d.complete = d.complete || d.listing != nil && d.listing.floor == 0
+	d.complete = d.complete || d.listing != nil && !d.listing.indexed() && d.listing.floor == 0
+}
+
+// beginListing makes an empty listing for a first page, unless there is one. An outdated one is worth more than the page.
+func (d *Dir) beginListing(after uint64) {
+	if after == 0 && d.listing == nil && d.Since().Version == 0 {
+		d.listing = &listing{floor: start}
+	}
 }

@@ -87,6 +87,25 @@ const blockSize = 128
 type listing struct {
 	floor  uint64    // all entries with at least this cookie are present
 	blocks [][]Entry // none is empty
+	// index has the entries by name, so that a revocation can drop Dir.names and keep the listing. While it is nil,
+	// Dir.names has them.
+	index map[string]binding
+}
+
+func (l *listing) indexed() bool { return l != nil && l.index != nil }
+
+func (l *listing) indexLen() int {
+	if l == nil {
+		return 0
+	}
+	return len(l.index)
+}
+
+func (l *listing) len() (n int) {
+	for _, block := range l.blocks {
+		n += len(block)
+	}
+	return n
 }
 
 // seek finds the first entry whose cookie is at most this one. If there is none, block is len(l.blocks).
@@ -132,5 +151,7 @@ func (l *listing) remove(cookie uint64, name string) {
 	}
 	if l.blocks[b] = slices.Delete(l.blocks[b], i, i+1); len(l.blocks[b]) == 0 {
 		l.blocks = slices.Delete(l.blocks, b, b+1)
+	} else if len(l.blocks[b]) < cap(l.blocks[b])/4 { // the few names that stay in a spool must not keep whole blocks
+		l.blocks[b] = slices.Clone(l.blocks[b])
 	}
 }

@@ -34,11 +34,6 @@ func TestModes(t *testing.T) {
 	now += table.Await(7, 2, Delays{}, now)
 	table.Await(7, 2, Delays{}, now)
 	want(Rotating, true, false)
-	for i := range firstMisses + 1 {
-		if table.FirstMisses(7, 1) || table.FirstMisses(7, 2) != (i < firstMisses) {
-			t.Errorf("miss %d is misjudged", i)
-		}
-	}
 	now += inode.ContendedFor
 	want(Exclusive, false, false)
 	if table.Await(7, 1, Delays{HandOver: true}, now) != 0 {

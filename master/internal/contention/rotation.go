@@ -17,7 +17,6 @@ const (
 	busyAfter   = 4   // changes, from which on a session waits for slices
 	membersMost = 8   // sessions; more of them share enough syncs side by side
 	preference  = 50  // the faster mode lasts so many times what it has cost to try the slower one
-	firstMisses = 3   // see FirstMisses
 	gatherTime  = 5e6 // for which a mount holds async changes back
 )
 
@@ -35,7 +34,6 @@ type rotation struct {
 	passed  int64  // when it became that
 	slice   timeslice.Slice
 	used    bool // the owner has changed a name
-	misses  int  // of its lookups
 	waiting []uint64
 }
 
@@ -81,7 +79,7 @@ func (r *rotation) pass(now int64) {
 		r.share(now + preference*max(-r.saved, 0))
 		return
 	}
-	r.owner, r.waiting, r.passed, r.used, r.misses = r.waiting[0], r.waiting[1:], now, false, 0
+	r.owner, r.waiting, r.passed, r.used = r.waiting[0], r.waiting[1:], now, false
 	r.beginSlice(now)
 }
 
@@ -92,17 +90,6 @@ func (r *rotation) queue(session uint64) bool {
 		r.waiting = append(r.waiting, session)
 	}
 	return waits
-}
-
-// FirstMisses notes that a session has not found a name, and reports whether that is among the first of its slice. There
-// are several, since a mount cannot use the answer to a request that it has sent before its last hand-over.
-func (t *Table) FirstMisses(dir inode.Ino, session uint64) bool {
-	r := t.dirs[dir].rotation
-	if r == nil || r.owner != session {
-		return false
-	}
-	r.misses++
-	return r.misses <= firstMisses
 }
 
 // Delays is what the owner of a slice may be waiting for.

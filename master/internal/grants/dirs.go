@@ -23,8 +23,11 @@ func (m *Manager) AwaitSlice(id uint64, dir inode.Ino) int64 {
 	return left
 }
 
-// FirstMisses is contention.Table.FirstMisses.
-func (m *Manager) FirstMisses(id uint64, dir inode.Ino) bool { return m.dirs.FirstMisses(dir, id) }
+// HasSlice reports whether a session has the time slice of a directory.
+func (m *Manager) HasSlice(id uint64, dir inode.Ino) bool {
+	record := m.dirs.Of(dir)
+	return record.Mode(m.host.Nanos()) == contention.Rotating && record.Owner() == id
+}
 
 // handsOver reports whether another session is giving W on a directory back.
 func (m *Manager) handsOver(dir inode.Ino, to uint64) bool {

@@ -89,6 +89,7 @@ type mount struct{ gone, readOnly, barred, old, unseen bool }
 func (m *mount) Unknown() bool                     { return false }
 func (m *mount) Gone() bool                        { return m.gone }
 func (m *mount) Seen() bool                        { return !m.unseen }
+func (m *mount) Outdates(inode.Ino)                {}
 func (m *mount) Widens()                           {}
 func (m *mount) LogLostWrite()                     {}
 func (m *mount) Reaches(inode.Ino) bool            { return true }

@@ -78,6 +78,8 @@ type Mount interface {
 	LogLostWrite()
 	// Widens says that the mount must hear nothing more until the changelog has what Manager.Widening returns.
 	Widens()
+	// Outdates says that the mount is about to lose D on an inode, or a name there, for the sake of another session.
+	Outdates(ino inode.Ino)
 
 	// Reaches reports whether ino is inside the root of the session's credential.
 	Reaches(ino inode.Ino) bool

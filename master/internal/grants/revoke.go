@@ -19,6 +19,9 @@ func (m *Manager) RevokeOthers(w *wait.Group, but uint64, ino inode.Ino, drop in
 	var few [4]caps.Holder
 	drop = m.withPages(ino, drop)
 	for _, h := range m.Holders(few[:0], ino, but, drop) {
+		if h.Held&drop&inode.D != 0 {
+			m.sessions[h.Session].Outdates(ino)
+		}
 		m.Revoke(w, h.Session, ino, h.Held&^drop)
 	}
 }
@@ -99,6 +102,7 @@ func (m *Manager) RevokeName(w *wait.Group, by uint64, dir inode.Ino, name strin
 		contended = record.Outweighs(a.Size)
 	}
 	for _, h := range holders {
+		m.sessions[h.Session].Outdates(dir)
 		switch {
 		case contended || m.sessions[h.Session].Gone():
 			m.Revoke(w, h.Session, dir, 0)

@@ -29,6 +29,7 @@ var worlds = []struct {
 	{"kept", 48, RunWithKeptCaches, 2},
 	{"ssds", 36, RunWithSSDs, 3},
 	{"names", 100, RunWithNames, 6},
+	{"listings", 100, RunWithListings, 4},
 	{"lives", 60, RunWithLives, 3},
 }
 
@@ -68,6 +69,11 @@ func TestSeeds(t *testing.T) {
 			for path, n := range sum.Names {
 				if kind.name == "names" && runs >= kind.seeds && n < runs/30 {
 					t.Errorf("%d seeds with only %d of these: %s", runs, n, namePaths[path])
+				}
+			}
+			for path, n := range sum.Listings {
+				if kind.name == "listings" && runs >= kind.seeds && n < runs/25 {
+					t.Errorf("%d seeds with only %d differences of this kind: %s", runs, n, listingPaths[path])
 				}
 			}
 			for path, n := range sum.Lives {
@@ -131,6 +137,9 @@ func (s *Stats) add(o *Stats) {
 	}
 	for path, n := range o.Names {
 		s.Names[path] += n
+	}
+	for path, n := range o.Listings {
+		s.Listings[path] += n
 	}
 	for path, n := range o.Lives {
 		s.Lives[path] += n

@@ -48,6 +48,8 @@ type file struct {
 	epoch    uint64 // of the leader that has last spoken of its names
 	restores int    // of backups, when its capabilities last went back
 
+	overflowed bool // the master has lost a difference of the directory
+
 	// With async operations.
 	dir             bool
 	undelivered     bool   // the master lacked something when W was last asked for again

@@ -83,7 +83,7 @@ func (h *masterHost) start() {
 		RepairChunkSize: chunkSize,
 		BalanceSettle:   time.Duration(2 * beat),
 		StripeDelay:     time.Duration(w.plan.delay), StripeMin: w.plan.shortest,
-		Disabled: h.drawDisabled(),
+		Disabled: h.drawDisabled(), NameLogBytes: w.plan.nameLog,
 	}, r.log, w.wall, func(d time.Duration, do func()) { r.After(seed.Nanos(d), do) }, r.hangUp)
 	if err != nil {
 		w.Failf("%s: %v", h, err)

@@ -15,6 +15,7 @@ import (
 type nameState struct {
 	inactive  *dircache.Inactive
 	counted   int    // names in all directories
+	listed    int    // names in the listings of shared directories
 	connected uint64 // see dircache.Host
 }
 
@@ -38,11 +39,13 @@ func (f *file) lend(name string, ino inode.Ino) {
 }
 
 // dropNames forgets the names of a directory, and has the kernel forget them.
-func (f *file) dropNames() {
+func (f *file) dropNames() { f.voidNames((*dircache.Dir).Drop) }
+
+func (f *file) voidNames(forget func(*dircache.Dir)) {
 	for _, name := range f.names.Names() {
 		delete(f.lent, name)
 	}
-	f.names.Drop()
+	forget(&f.names.Dir)
 }
 
 func (f fileOwner) Revoking(it *fileproto.Revocation) {
@@ -51,7 +54,7 @@ func (f fileOwner) Revoking(it *fileproto.Revocation) {
 		f.names.Revoke(name)
 	}
 	if it.Gone&inode.D != 0 {
-		f.dropNames()
+		f.voidNames((*dircache.Dir).Suspend)
 	}
 }
 
@@ -75,7 +78,11 @@ func (f *file) find(name string) inode.Ino {
 		f.settle()
 	}
 	var reply wire.EntryReply
-	_ = m.do(&wire.Lookup{Parent: f.ino, Name: name}, &reply, func(k *request, err error) {
+	req := &wire.Lookup{Parent: f.ino, Name: name}
+	f.since()
+	f.names.BeginLookup(req)
+	defer f.names.EndLookup(req)
+	_ = m.do(req, &reply, func(k *request, err error) {
 		if err != nil {
 			return
 		}
@@ -85,9 +92,8 @@ func (f *file) find(name string) inode.Ino {
 			}
 		}
 		f.proto.Grant(k.Num, reply.DirRights, inode.W)
-		if f.install(k, dircache.Found(name, &reply)) {
+		if f.installListed(k, dircache.Found(req, &reply), req.Since, reply.Difference, reply.Page) {
 			f.lend(name, reply.Attr.Ino)
-			m.w.countIf(reply.Names != nil, nameFilters)
 		}
 	})
 	return reply.Attr.Ino
@@ -143,7 +149,7 @@ func (f *file) readDir(cookie uint64, page uint32) uint64 {
 	}
 	f.settle()
 	w.countIf(cookie != 0, continuedAtMaster)
-	if entries := f.fetchPage(&wire.ReadDir{Ino: f.ino, Cookie: cookie, Max: page}); len(entries) > 0 {
+	if entries := f.fetchPage(&wire.ReadDir{Ino: f.ino, Cookie: cookie, Max: page, Since: f.since()}); len(entries) > 0 {
 		return entries[0].Cookie
 	}
 	return 0
@@ -166,7 +172,7 @@ func (f *file) fetchPage(req *wire.ReadDir) []wire.DirEntry {
 			f.m.w.countIf(f.names.Queued(e.Name), outdatedEntries)
 		}
 		f.proto.Grant(k.Num, reply.DirRights, 0)
-		f.install(k, dircache.Page(req, &reply))
+		f.installListed(k, dircache.Page(req, &reply), req.Since, reply.Difference, nil)
 	})
 	return reply.Entries
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/mount/dircache"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
@@ -234,20 +233,6 @@ func TestRevokedNameOfASilentMount(t *testing.T) {
 		w.mend()
 		w.passWhile(func() bool { return !a.m.alive() })
 		w.require(a.m.ses.ID.Load() == session, "it has resumed its session")
-	})
-}
-
-// A filter from a time slice lacks the names that other mounts make later.
-func TestFilterEndsWithARevokedName(t *testing.T) {
-	playDirectory(t, func(w *world, a, b *file) {
-		b.run(func() { b.find("n6") })
-		reply := &wire.EntryReply{DirRights: inode.D, Names: wire.NewNameFilter(2)}
-		reply.Names.Add("n1")
-		reply.Names.Add("n2")
-		b.names.Install(b.m.ses.Mark(), dircache.Found("n6", reply))
-		w.require(b.names.Means("n3", 0), "the filter denies the name")
-		a.run(func() { a.symlink("n3", false) })
-		w.require(b.proto.Can(inode.D), "the master has revoked only the name")
 	})
 }
 

@@ -18,8 +18,9 @@ import (
 // naming is a world in which programs change and read the same few names in a few directories, which are world.files. The
 // names are those of symbolic links, so it needs no chunkservers.
 type naming struct {
-	targets   int
-	restoring bool // no master runs until a backup is in place
+	targets    int
+	restoring  bool   // no master runs until a backup is in place
+	firstEpoch uint64 // of the first leader
 }
 
 var fewNames = []string{"n1", "n2", "n3", "n4", "n5", "n6"}
@@ -44,7 +45,6 @@ const (
 	listedAfterAsync
 	continuedAtMaster
 	outdatedEntries
-	nameFilters
 	doubtedReplies
 	oldChanges
 	collisions
@@ -69,8 +69,8 @@ var namePaths = [kindsOfNamePath]string{
 	changesWithoutLease: "changes answered after the lease", namesRegained: "directories regained",
 	namesOutdated: "directories not regained", targetsRegained: "targets regained",
 	regainedAfterFailover: "directories regained after a failover", restores: "backups restored",
-	judgedAfterRestore: "directories revalidated after a restore", nameFilters: "name filters",
-	doubtedReplies: "async operations on revoked names", oldChanges: "changes by the protocol of 0.5.0",
+	judgedAfterRestore: "directories revalidated after a restore",
+	doubtedReplies:     "async operations on revoked names", oldChanges: "changes by an old protocol",
 }
 
 // NameStats counts how often a run has taken each path.
@@ -136,8 +136,10 @@ func playNames(n uint64, trace io.Writer, draw, script func(*world)) (Stats, err
 		if w.plan.oldMount {
 			w.mounts[len(w.mounts)-1].host.lacks = wire.Release6
 		}
+		w.mounts[len(w.mounts)-1].host.lacks |= w.plan.lacks
 		w.mounts[0].Go(w.mounts[0].makeDirs)
 		w.passWhile(func() bool { return len(w.files) < w.plan.files })
+		w.naming.firstEpoch = w.mounts[0].ses.Epoch.Load()
 		script(w)
 		w.Calm = true
 		w.mend()
@@ -266,7 +268,7 @@ func (m *mount) startNamers() {
 	})
 }
 
-// crowd has all mounts keep changing one directory, so that the master gives them time slices and name filters.
+// crowd has all mounts keep changing one directory, so that the master gives them time slices.
 func (w *world) crowd() {
 	for _, m := range w.mounts {
 		m.busy++

@@ -107,9 +107,12 @@ type plan struct {
 	lives      bool // programs remove and replace files: see lives.go
 	references bool // and can refer to a file without opening it
 
-	names    int  // that a mount may cache; 0: any number
-	padding  int  // further names in the first directory, so that a contended one keeps D
-	oldMount bool // the last mount speaks the protocol of 0.5.0
+	names    int           // that a mount may cache; 0: any number
+	padding  int           // further names in the first directory, so that a contended one keeps D
+	listed   int           // room of a mount for the listings of shared directories; 0: no limit
+	nameLog  int           // master.Config.NameLogBytes
+	lacks    wire.Features // the last mount does, in a world of names
+	oldMount bool          // the last mount speaks the protocol of 0.5.0
 
 	disabled optim.Set // in all processes, unless the seed varies that
 
@@ -134,6 +137,7 @@ type Stats struct {
 	Kept                                                           KeptStats
 	SSDs                                                           SSDStats
 	Names                                                          NameStats
+	Listings                                                       ListingStats
 	Lives                                                          LifeStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats

@@ -22,7 +22,7 @@ func all() []aimed {
 	}
 	list = append(list, moveMutations...)
 	list = append(list, conditionMutations...)
-	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
+	return slices.Concat(list, indexMutations, listingMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
 		sizeMutations, passMutations,
 		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
