@@ -109,7 +109,7 @@ func (c *Client) sweep(pressed bool) {
 	var weak, idle []*node
 	for _, n := range list {
 		n.mu.Lock()
-		if !n.data.queued { // another sweep was here
+		if n.data == nil || !n.data.queued { // another sweep was here
 			n.mu.Unlock()
 			continue
 		}
@@ -121,6 +121,7 @@ func (c *Client) sweep(pressed bool) {
 			c.taskMu.Lock()
 			delete(c.tasks, n)
 			c.taskMu.Unlock()
+			n.shrink()
 			n.unpin()
 		case writeback.NeedDurable:
 			n.data.Hardening(true)

@@ -8,7 +8,7 @@
 //	the client        api.go client.go session.go background.go waits.go ask.go memory.go metrics.go activity.go
 //	access control    credential.go keys.go exports.go rule.go extra.go throttle.go
 //	inodes            node.go cond.go table.go host.go owner.go attrs.go sets.go atime.go xattr*.go
-//	                  resized.go
+//	                  resized.go filedata.go
 //	capabilities      rights.go recall.go glimpse.go notify.go pages.go idle.go cached.go shed.go
 //	                  revalidate.go
 //	names             names.go dir.go dircache.go prefetch*.go make.go changes.go snapdir.go

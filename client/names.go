@@ -149,7 +149,7 @@ func (c *Client) installNode(k *session.Call, r *wire.EntryReply) Node {
 	}
 	if r.Attr.Kind == inode.File && n.fresh(k) {
 		for _, loc := range r.Chunks {
-			n.file().layout.Learn(loc)
+			n.locate(loc)
 		}
 	}
 	if r.Attr.Kind == inode.Dir && r.Attr.Size == 0 && r.Rights&inode.D != 0 {

@@ -11,10 +11,12 @@ import (
 	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/internal/mount/lifecycle"
 	"github.com/varvefs/varve/internal/mount/nameproto"
+	"github.com/varvefs/varve/wire"
 )
 
 // node is what the client knows of one inode. It stays in the table while it is
-// pinned: by operations in work, open files, unwritten data and recalls.
+// pinned: by operations in work, open files, unwritten data and recalls. A mount has hundreds of thousands, so what only
+// files in use need belongs into fileData.
 type node struct {
 	c       *Client
 	ino     inode.Ino
@@ -31,13 +33,18 @@ type node struct {
 
 	proto nameproto.Inode // runs the protocol on caps, known, attr, life and data
 
-	use    cacheUse
-	active bool // it is in table.active
-	caps   caps.State
-	known  bool       // attr was filled under a capability that is still held
-	attr   inode.Attr // with the local changes that W allows
+	use       cacheUse
+	receiving int32 // Files of the receiver that has attempt
+	caps      caps.State
+	attr      inode.Attr // with the local changes that W allows
 
-	fetched bool // W has come ahead of a program: see set
+	known     bool // attr was filled under a capability that is still held
+	active    bool // it is in table.active
+	fetched   bool // W has come ahead of a program: see set
+	hadData   bool // data has existed, so the reader and the kernel may have bytes
+	writeOnly bool // no program has opened it for reading since it was written; see readback.go
+	paged     bool // for the revocations in work: the kernel may have pages
+	pages     kernelPages
 
 	loss  lossRecord
 	saved savedNode
@@ -45,22 +52,20 @@ type node struct {
 	life  lifecycle.Inode
 	files openFiles
 	shut  uint64 // data.stamp at the last close(2)
-	paged bool   // for the revocations in work: the kernel may have pages
-	pages kernelPages
 
 	resizes resizes
 
 	learned int64 // monotonic: when the master last said what attr is
 	read    int64 // the access time by a read here that the master may not know; 0: none
 
-	attempt   uint64 // under which the receiver of a mirror has last written it; see OpenReceived
-	receiving int    // its Files
+	attempt uint64 // under which the receiver of a mirror has last written it; see OpenReceived
 
 	target []byte
 	xattrs xattrCache
 
-	dir  *dirState // of a directory
-	data *fileData // of a file that was read or written
+	dir   *dirState      // of a directory
+	data  *fileData      // of a file that is open, or was lately; see filedata.go
+	first *wire.ChunkLoc // while data is nil: where the first chunk is; nil: not known
 }
 
 // newNode makes a node. table.mu is held.

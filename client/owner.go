@@ -110,7 +110,7 @@ func (n nodeOwner) Revoking(it *fileproto.Revocation) {
 	if it.Gone&inode.R != 0 {
 		n.epoch.revoking()
 	}
-	n.paged = n.paged && n.caps.Revocations() > 1 || n.data != nil || n.dir == nil && !n.known
+	n.paged = n.paged && n.caps.Revocations() > 1 || n.hadData || n.dir == nil && !n.known
 	switch {
 	case n.dir == nil:
 	case len(it.Names) > 0:
@@ -137,6 +137,7 @@ func (n nodeOwner) BeforeFree() {
 }
 
 func (n nodeOwner) AfterFree() {
+	n.first = nil
 	n.xattrs.clear()
 	n.dropNames()
 	if n.data != nil {

@@ -216,10 +216,8 @@ func (c *Client) locateFiles(ctx context.Context, files []inode.Ino) []*node {
 			continue
 		}
 		n.mu.Lock()
-		if nodes = append(nodes, n); n.unopened() {
-			if _, known, _ := n.file().layout.Lookup(0); !known {
-				unknown, req.Files = append(unknown, n), append(req.Files, ino)
-			}
+		if nodes = append(nodes, n); n.unopened() && !n.located() {
+			unknown, req.Files = append(unknown, n), append(req.Files, ino)
 		}
 		n.mu.Unlock()
 	}
@@ -244,6 +242,7 @@ func (c *Client) fetchFiles(ctx context.Context, files []inode.Ino) {
 	for _, n := range nodes {
 		n.mu.Lock()
 		if n.unopened() {
+			n.file() // the reader finds the location there
 			batch.Add(c.reader, readFile{n})
 		}
 		n.mu.Unlock()
@@ -257,7 +256,7 @@ func (n *node) learnFirstChunk(k *session.Call, loc wire.ChunkLoc) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if loc.Chunk != 0 && n.unopened() && n.fresh(k) {
-		n.file().layout.Learn(loc)
+		n.locate(loc)
 	}
 }
 

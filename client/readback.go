@@ -27,16 +27,16 @@ func (f *File) writesOnly() bool {
 
 // noteWrite follows a write through f. n.mu is held.
 func (f *File) noteWrite() {
-	if d := f.n.data; f.writesOnly() && !d.unread {
-		d.unread = true
+	if f.writesOnly() && !f.n.writeOnly {
+		f.n.writeOnly = true
 		f.c.readBacks.add(-1)
 	}
 }
 
 // noteOpen follows the open of f. n.mu is held.
 func (f *File) noteOpen() {
-	if d := f.n.data; d != nil && d.unread && f.flags&syscall.O_ACCMODE != syscall.O_WRONLY {
-		d.unread = false
+	if f.n.writeOnly && f.flags&syscall.O_ACCMODE != syscall.O_WRONLY {
+		f.n.writeOnly = false
 		f.c.readBacks.add(2)
 	}
 }
@@ -50,5 +50,5 @@ func ExpectsStream(f *File) bool {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.attr.Size == 0 || !f.keep || n.data != nil && n.data.unread
+	return n.attr.Size == 0 || !f.keep || n.writeOnly
 }

@@ -248,10 +248,10 @@ func (d *fileData) dropCached(off, end uint64) { d.n.c.reader.Drop(readFile{d.n}
 // forgetCached forgets all cached bytes of a node, and where they lie. mu is held, or
 // nobody else can have the node.
 func (n *node) forgetCached() {
-	if n.data != nil {
+	if n.hadData {
 		n.c.reader.Forget(readFile{n})
 	}
 }
 
 // hasCached reports whether the reader has bytes of a node. mu is held, or nobody else can have the node.
-func (n *node) hasCached() bool { return n.data != nil && n.c.reader.Has(readFile{n}) }
+func (n *node) hasCached() bool { return n.hadData && n.c.reader.Has(readFile{n}) }

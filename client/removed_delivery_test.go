@@ -65,7 +65,7 @@ func (f trashedFile) delivered() *Client {
 	eventually(f.t, "the changes are delivered", func() bool {
 		f.n.mu.Lock()
 		defer f.n.mu.Unlock()
-		lost, _ = f.n.data.Failure()
+		lost, _ = f.n.file().Failure()
 		return !f.n.data.Pending()
 	})
 	noError(f.t, lost)
@@ -145,7 +145,7 @@ func withoutCommit(t *testing.T, n *node, do func()) {
 	eventually(t, "no Commit is in work", func() bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return n.data.Claim()
+		return n.file().Claim()
 	})
 	do()
 	n.mu.Lock()

@@ -98,8 +98,10 @@ func (n *node) dropR() {
 		n.dir.parent = 0
 	}
 	n.read = 0 // if it was set elsewhere the master sees that it was read before
-	if n.data != nil {
+	if n.first = nil; n.data != nil {
 		n.data.layout.Clear()
+	}
+	if n.hadData {
 		n.c.reader.Suspend(readFile{n})
 	}
 }

@@ -111,11 +111,11 @@ func (c *Client) shed(r *link.Request) {
 	}
 }
 
-// candidates lists the nodes that may go and that want picks, the least recently used first.
+// candidates lists the nodes that may go and that want picks, the least recently used first. It shrinks all.
 func (c *Client) candidates(want func(*node) bool) (list []evictedNode) {
 	for _, n := range slices.Backward(c.table.all()) {
 		n.mu.Lock()
-		if n.active {
+		if n.shrink(); n.active {
 			n.relied()
 		} else if n.mayGo() && want(n) {
 			list = append(list, evictedNode{ino: n.ino, use: n.use})

@@ -39,7 +39,7 @@ func TestSmallFilesLeave(t *testing.T) {
 		eventually(t, fmt.Sprint("all copies have file ", i), func() bool {
 			f.n.mu.Lock()
 			defer f.n.mu.Unlock()
-			return f.n.data.Settled(f.n.data.Stamp())
+			return f.n.data == nil || f.n.data.Settled(f.n.data.Stamp()) // nil: it is committed
 		})
 	}
 	b := cl.connect(nil)

@@ -103,7 +103,7 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 	if err := errors.Join(n.proto.AwaitLogged(bg), n.proto.FlushDurable(bg)); err != nil {
 		t.Fatal(err)
 	}
-	if !n.data.Claim() {
+	if !n.file().Claim() {
 		return
 	}
 	m, useful := n.proto.Compose(writeback.CommitNews)

@@ -10,7 +10,6 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/fileproto"
-	"github.com/varvefs/varve/internal/mount/layout"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
@@ -29,37 +28,6 @@ func (c *Client) patience() int64 {
 		return int64(c.cfg.Timeout)
 	}
 	return math.MaxInt64
-}
-
-// fileData is what is known of the bytes of a file, and what the background does with it. It
-// is guarded by the file's node.mu.
-type fileData struct {
-	writeback.File
-	n       *node
-	layout  layout.Cache
-	ahead   uint32 // index of the last chunk leased ahead
-	queued  bool   // in Client.tasks, which pins the node
-	resting bool   // and passed by for a moment
-	gaveUp  bool   // a write, since W was granted; see node.idle
-	unread  bool   // no program has opened it for reading since it was written; see readback.go
-	bill    bill
-	memory  fileMemory
-	sending chan struct{} // an element for each stripe that is being sent; made with the first
-
-	invalidations int32 // that the kernel has not finished
-	flushing      int32 // calls of File.Flush that wait for the chunkservers
-}
-
-// file returns the data of n. mu is held.
-func (n *node) file() *fileData {
-	if n.data == nil {
-		n.data = &fileData{File: writeback.New(&n.c.writeback, n.ino, n.attr.Size, n.attr.Mtime), n: n, memory: fileMemory{budget: n.c.budget}}
-		n.proto.Attach(&n.data.File)
-		n.data.SetMemory(&n.data.memory)
-		n.data.SetLayout(&n.data.layout)
-		n.data.bill = bill{file: &n.data.File, layout: &n.data.layout}
-	}
-	return n.data
 }
 
 // holdsW says whether W is there for work that began under it. mu is held.

@@ -22,9 +22,9 @@ type xattrCache struct {
 	names   []byte            // each ended by a zero byte, in the master's order
 	listed  bool              // names is valid
 	partial bool              // the last list has not brought all values, so it is not worth another request
-	edits   uint64            // counts local changes: a reply to a request from before one is out of date
 	// written sums up inode.XattrSize of the local changes since the inode had no attributes; 0: there may be others.
-	written int
+	written int32
+	edits   uint64 // counts local changes: a reply to a request from before one is out of date
 }
 
 // asyncXattrBytes bounds xattrCache.written. The master compares an async operation with a state that may still have
@@ -36,7 +36,7 @@ func (x *xattrCache) fits(a *inode.Attr, more int) bool {
 	if a.Flags&inode.HasXattr == 0 {
 		return more <= asyncXattrBytes
 	}
-	return x.written > 0 && x.written+more <= asyncXattrBytes
+	return x.written > 0 && int(x.written)+more <= asyncXattrBytes
 }
 
 // xattr returns what is known of an attribute; a nil value: it does not exist. mu is held.
@@ -100,7 +100,7 @@ func (x *xattrCache) set(a *inode.Attr, name string, value []byte) {
 	if a.Flags&inode.HasXattr == 0 {
 		x.written = 0
 	}
-	x.written += inode.XattrSize(len(name), len(value))
+	x.written += int32(inode.XattrSize(len(name), len(value)))
 	if !x.has(a, name) {
 		x.setNames(a, append(x.list(a), name))
 	}

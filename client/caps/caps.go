@@ -38,11 +38,11 @@ type State struct {
 	held        inode.Rights
 	revoked     inode.Rights // the master waits for them, whether they are held or not
 	asked       inode.Rights // a request for them is in work
-	revocations int          // that are not answered
-	fence       uint64       // replies to older requests bring nothing
-	readers     int          // uses of R
-	writers     int          // uses of W
 	barred      bool
+	revocations int32  // that are not answered
+	fence       uint64 // replies to older requests bring nothing
+	readers     int32  // uses of R
+	writers     int32  // uses of W
 }
 
 // Held are the capabilities that are here, those that are being revoked among them.
@@ -118,7 +118,7 @@ func (s *State) Unuse(r inode.Rights) {
 	}
 }
 
-func (s *State) uses(r inode.Rights) *int {
+func (s *State) uses(r inode.Rights) *int32 {
 	if carrier(r) == inode.W {
 		return &s.writers
 	}
@@ -166,7 +166,7 @@ func (s *State) RevokeNames() Revocation {
 func (s *State) Revoking(r inode.Rights) bool { return s.revoked&r != 0 }
 
 // Revocations is how many are not answered, also of names.
-func (s *State) Revocations() int { return s.revocations }
+func (s *State) Revocations() int { return int(s.revocations) }
 
 // Surrender gives up what a revocation is about, just before it is answered.
 func (s *State) Surrender(r Revocation) { s.Drop(r.Gone) }

@@ -51,6 +51,7 @@ type block struct {
 	users   int
 	dropped bool
 	once    bool      // it goes when all of it was read
+	kept    bool      // see keep
 	taken   int64     // bytes that were read of it
 	aheadOf *Stream   // it was made ahead of this one, and was not read yet
 	since   time.Time // when it began to wait for it
@@ -301,6 +302,23 @@ func (c *cache) readOnce(b *block) {
 	b.once = true
 }
 
+// keptCost is the memory of a block beside its bytes, with its place in cache.files.
+const keptCost = 512
+
+// keep caches a copy of all bytes of a small file, and counts keptCost for it: there may be very many. f is locked.
+func (c *cache) keep(f File, p []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.files[f][0] != nil || len(p) == 0 || !c.makeRoom(int64(len(p))+keptCost) {
+		return
+	}
+	b := c.create(f, 0, int64(len(p)))
+	b.piece.data, b.users, b.kept = slices.Clone(p), 0, true
+	close(b.ready)
+	c.bytes += keptCost
+	c.byUse.Front(b)
+}
+
 // grow changes what a block counts for.
 func (c *cache) grow(b *block, size int64) {
 	c.mu.Lock()
@@ -394,6 +412,9 @@ func (c *cache) free(b *block) {
 		c.bytes -= s.leave(b.size)
 	} else {
 		c.bytes -= b.size
+	}
+	if b.kept {
+		c.bytes -= keptCost
 	}
 	b.piece.free()
 }

@@ -192,16 +192,7 @@ func (r *Reader) block(f File, index, off uint32, create bool, ahead *Stream) (b
 
 // Keep puts the bytes of a whole small file into the cache when they have become durable, before
 // their buffer goes: it is often read soon after it was made. f is locked.
-func (r *Reader) Keep(f File, p []byte) {
-	b, made := r.cache.get(f, 0, int64(len(p)))
-	if made {
-		b.piece.data = append([]byte(nil), p...)
-		close(b.ready)
-	}
-	if b != nil {
-		r.cache.put(b)
-	}
-}
+func (r *Reader) Keep(f File, p []byte) { r.cache.keep(f, p) }
 
 // Do carries the read out. f is not locked.
 func (rd Read) Do(ctx context.Context) error {

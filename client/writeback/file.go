@@ -278,6 +278,12 @@ func (f *File) Pending() bool {
 	return f.news != none || f.kill || f.sets != 0 || len(f.chunks) > 0 || len(f.holes.maybe) > 0 || f.claim != free || f.stranded
 }
 
+// Blank says whether a New file would serve as well: nothing is pending, and no failure or lost lease is remembered.
+func (f *File) Blank() bool {
+	return !f.Pending() && !f.hardening && f.errs == 0 && !f.exposed && f.reach == 0 && !f.streams.refused &&
+		len(f.out)+len(f.found)+len(f.left)+len(f.forgot)+len(f.retained.chunks)+len(f.streams.failed) == 0
+}
+
 // Stamp is the number of the last write.
 func (f *File) Stamp() uint64 { return f.stamp }
 

@@ -100,6 +100,15 @@ func (f *Inode) Data() *writeback.File { return f.data }
 // Attach sets the file's write-back state.
 func (f *Inode) Attach(data *writeback.File) { f.data = data }
 
+// Detach drops the write-back state of a file that is not in use and has no W. It reports false, and does nothing, if W
+// has ever been shared.
+func (f *Inode) Detach() bool {
+	if f.share == nil {
+		f.data, f.split = nil, nil
+	}
+	return f.share == nil
+}
+
 // Owner returns the Owner that was passed to Init. It needs no lock.
 func (f *Inode) Owner() Owner { return f.owner }
 

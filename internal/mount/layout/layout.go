@@ -93,6 +93,14 @@ func (c *Cache) put(loc wire.ChunkLoc) {
 	c.chunks[loc.Index] = loc
 }
 
+// Only reports whether the cache has nothing but the location of the first chunk, and returns that, or nil if it is empty.
+func (c *Cache) Only() (first *wire.ChunkLoc, only bool) {
+	if loc, known := c.chunks[0]; known && len(c.chunks) == 1 && len(c.parts) == 0 {
+		return &loc, true
+	}
+	return nil, len(c.chunks)+len(c.parts) == 0
+}
+
 // Invalidate drops a location at which a read has failed, unless another one has replaced it.
 func (c *Cache) Invalidate(loc wire.ChunkLoc) {
 	if w := c.writing(loc.Index); w.Valid && w.Loc.Stripe != nil {

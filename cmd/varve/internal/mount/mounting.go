@@ -30,6 +30,7 @@ import (
 	"github.com/varvefs/varve/internal/daemon/datadir"
 	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/internal/security/keyfile"
+	"github.com/varvefs/varve/memory"
 )
 
 // mounting is the client of one mount.
@@ -51,6 +52,7 @@ type mounting struct {
 func newMounting(ctx context.Context, j *job, version string, log *slog.Logger) *mounting {
 	m := &mounting{job: j, version: version, log: log, set: metrics.NewSet(), notify: fuse.NewNotifier()}
 	m.askedTwice = make(chan struct{})
+	memory.Frugal(ctx)
 	m.may = daemon.KeepMemory(ctx, func(bytes int64) {
 		if cl := m.client.Load(); cl != nil {
 			cl.SetMemory(bytes)
