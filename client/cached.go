@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/varvefs/varve/inode"
@@ -65,7 +66,7 @@ func (t *table) allActive() []*node {
 func (t *table) filter() inode.Filter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	inos := make([]inode.Ino, 0, len(t.nodes)+len(t.evicted))
+	inos := slices.Grow(t.packedInos(), len(t.nodes)+len(t.evicted))
 	for _, e := range t.evicted {
 		inos = append(inos, e.ino)
 	}
@@ -85,6 +86,9 @@ func (t *table) filter() inode.Filter {
 func (t *table) cached() (inos []inode.Ino) {
 	t.c.shedding.Lock() // so that none is on its way back, or between the two lists
 	defer t.c.shedding.Unlock()
+	t.mu.Lock()
+	inos = t.packedInos() // first, since they may become nodes or be evicted
+	t.mu.Unlock()
 	all := t.all()
 	t.mu.Lock()
 	for _, e := range t.evicted {

@@ -174,6 +174,11 @@ func (d *Dir) entry(e *wire.DirEntry) Node {
 
 // cachedAttr returns the attributes of an inode if they may be shown without a request.
 func (d *Dir) cachedAttr(ino inode.Ino) (Node, bool) {
+	if d.ahead != nil {
+		if a, ok := d.c.table.packedAttr(ino); ok {
+			return Node{Attr: a}, true // only a hint
+		}
+	}
 	n := d.c.table.find(ino)
 	if n == nil {
 		return Node{}, false
@@ -330,15 +335,21 @@ func (d *Dir) Sync(ctx context.Context) error {
 
 // installEntries takes over the inodes of a page, on the read goroutine. ahead: see wire.ReadDir.
 func (c *Client) installEntries(k *session.Call, r *wire.ReadDirReply, ahead bool) {
-	for i := range r.Entries {
-		if ahead && r.Entries[i].Rights&inode.R == 0 {
-			continue
-		}
+	install := func(i int) {
 		e := wire.EntryReply{Attr: r.Entries[i].Attr, Rights: r.Entries[i].Rights &^ inode.D}
 		if i < len(r.Chunks) && r.Chunks[i].Chunk != 0 {
 			e.Chunks = r.Chunks[i : i+1]
 		}
 		c.installNode(k, &e)
+	}
+	if ahead {
+		for _, i := range c.table.pack(k, r) {
+			install(i)
+		}
+		return
+	}
+	for i := range r.Entries {
+		install(i)
 	}
 }
 

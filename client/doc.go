@@ -11,7 +11,7 @@
 //	                  resized.go filedata.go
 //	capabilities      rights.go recall.go glimpse.go notify.go pages.go idle.go cached.go shed.go
 //	                  revalidate.go
-//	names             names.go dir.go dircache.go prefetch*.go make.go changes.go snapdir.go
+//	names             names.go dir.go dircache.go prefetch*.go packed.go make.go changes.go snapdir.go
 //	async operations  async.go await.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go lossreport.go lostnames.go

@@ -9,6 +9,11 @@ import (
 // recall serves a wire.Recall, on the read goroutine. What the answer waits for is done elsewhere.
 func (c *Client) recall(r *link.Request, m *wire.Recall) {
 	c.met.recalls.Add(len(m.Items))
+	if c.table.revokePacked(m.Items) {
+		r.Reply(&wire.RecallReply{}, nil, nil)
+		c.table.fence(m.Items, c.ses.Mark())
+		return
+	}
 	nodes := make([]*node, len(m.Items))
 	for i := range m.Items {
 		nodes[i] = c.table.get(m.Items[i].Ino)

@@ -39,6 +39,7 @@ func (o sessionOwner) inUse() bool {
 // Describe tells a master what must outlive the connection.
 func (o sessionOwner) Describe(open *wire.SessionOpen) {
 	o.c.succession.Load().describe(open)
+	o.c.table.evictPacked(allPages) // they would take the room of claims on what is in use
 	o.describe(open, o.c.table.all())
 }
 
@@ -77,7 +78,10 @@ func (o sessionOwner) Began(id uint64, cluster string) {
 }
 
 // Kept takes away the capabilities that the master no longer confirms.
-func (o sessionOwner) Kept(kept []wire.Held) { o.confirm(o.c.table.all(), kept) }
+func (o sessionOwner) Kept(kept []wire.Held) {
+	o.c.table.evictPacked(allPages)
+	o.confirm(o.c.table.all(), kept)
+}
 
 // KeptNamed is Kept for the inodes that Summarize has named.
 func (o sessionOwner) KeptNamed(open *wire.SessionOpen, kept []wire.Held) {

@@ -53,8 +53,10 @@ func (n *node) askedFor() {
 }
 
 // lapsed reports whether the node has not been used for so long that the kernel's TTLs are over. mu is held.
-func (n *node) lapsed() bool {
-	return time.Duration(n.c.table.ticks.Load()-n.use.last)*time.Second >= n.c.ses.Lease()+unusedTicks*time.Second
+func (n *node) lapsed() bool { return n.c.lapsedSince(n.use.last) }
+
+func (c *Client) lapsedSince(tick uint32) bool {
+	return time.Duration(c.table.ticks.Load()-tick)*time.Second >= c.ses.Lease()+unusedTicks*time.Second
 }
 
 // idleCache reports whether the node has not been used for long enough to go. mu is held.
@@ -76,13 +78,19 @@ func (c *Client) tickCache() {
 	if !c.ses.Alive() {
 		return
 	}
+	c.table.evictPacked(func(page *packedPage, _ int) bool { return c.lapsedSince(page.tick) })
+	c.giveBackEvicted()
+	if now%sweepTicks == 0 {
+		c.giveBackSome(c.candidates((*node).idleCache), (*node).idleCache)
+	}
+}
+
+// giveBackEvicted returns the capabilities of the evicted inodes. shedding is held.
+func (c *Client) giveBackEvicted() {
 	for more := true; more && c.ctx.Err() == nil; {
 		var nodes []*node
 		nodes, more = c.table.revive(returnBatch)
 		c.giveBack(nodes, func(n *node) bool { return n.caps.Held() == 0 })
-	}
-	if now%sweepTicks == 0 {
-		c.giveBackSome(c.candidates((*node).idleCache), (*node).idleCache)
 	}
 }
 
@@ -98,12 +106,15 @@ func (c *Client) shed(r *link.Request) {
 	started := c.spawn(func() {
 		c.shedding.Lock()
 		defer c.shedding.Unlock()
+		count := int(m.Count)
+		count -= c.table.evictPacked(func(_ *packedPage, evicted int) bool { return evicted < count })
+		c.giveBackEvicted()
 		list := c.candidates(unwanted)
 		slices.SortStableFunc(list, func(a, b evictedNode) int {
 			const often = 2 // beyond that only the last use counts
 			return cmp.Or(cmp.Compare(min(a.use.times, often), min(b.use.times, often)), cmp.Compare(a.use.last, b.use.last))
 		})
-		c.giveBackSome(list[:min(len(list), int(m.Count))], unwanted)
+		c.giveBackSome(list[:min(len(list), max(count, 0))], unwanted)
 		r.Reply(&wire.Empty{}, nil, nil)
 	})
 	if !started {

@@ -26,13 +26,14 @@ type table struct {
 	active   activeSet
 	versions pageVersions
 	inactive inactive
+	packed   packed
 }
 
 func newTable(c *Client, limit int64) *table {
 	t := &table{
 		c: c, nodes: make(map[inode.Ino]*node), active: activeSet{inos: make(map[inode.Ino]struct{})},
-		versions: pageVersions{},
-		byUse:    lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
+		versions: pageVersions{}, packed: newPacked(),
+		byUse: lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
 	}
 	t.inactive.list, t.inactive.asked = dircache.NewInactive(), make(map[inode.Ino]chan struct{})
 	t.limit.Store(limit)
@@ -54,11 +55,23 @@ func (t *table) crowded() bool { return t.names.Load() > namesMost*t.limit.Load(
 func (t *table) get(ino inode.Ino) *node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.use(ino)
+}
+
+// add makes the node of ino. mu is held.
+func (t *table) add(ino inode.Ino) *node {
+	n := newNode(t.c, ino)
+	n.unpack()
+	t.nodes[ino] = n
+	t.byUse.Front(n)
+	return n
+}
+
+// use is get with mu held.
+func (t *table) use(ino inode.Ino) *node {
 	n := t.nodes[ino]
 	if n == nil {
-		n = newNode(t.c, ino)
-		t.nodes[ino] = n
-		t.byUse.Front(n)
+		n = t.add(ino)
 	} else if n != t.byUse.Newest {
 		t.byUse.Unlink(n)
 		t.byUse.Front(n)
@@ -77,13 +90,15 @@ func (t *table) size() int {
 	return len(t.nodes)
 }
 
-// find returns the node of ino pinned, or nil.
+// find returns the node of ino pinned, or nil if the inode has neither a node nor a packed entry.
 func (t *table) find(ino inode.Ino) *node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := t.nodes[ino]
 	if n != nil {
 		n.pins.Add(1)
+	} else if t.packed.entries[ino].granted() {
+		n = t.use(ino)
 	}
 	return n
 }
@@ -154,9 +169,8 @@ func (t *table) revive(most int) (nodes []*node, more bool) {
 	for _, e := range part {
 		n := t.nodes[e.ino]
 		if n == nil {
-			n = newNode(t.c, e.ino)
-			n.use, t.nodes[e.ino] = e.use, n
-			t.byUse.Front(n)
+			n = t.add(e.ino)
+			n.use = e.use
 		}
 		if !n.granted.Swap(true) {
 			n.pins.Add(1)

@@ -104,6 +104,9 @@ func (s *State) Grant(request uint64, lent, asked inode.Rights) inode.Rights {
 // Fresh says whether the reply to a request may speak of capabilities that are still lent.
 func (s *State) Fresh(request uint64) bool { return request >= s.fence }
 
+// Fence is Answered for a revocation that was answered before this State existed.
+func (s *State) Fence(mark uint64) { s.fence = max(s.fence, mark) }
+
 // Own gives capabilities on an inode that was made here and that nobody else knows.
 func (s *State) Own(r inode.Rights) { s.held |= r }
 
