@@ -26,21 +26,28 @@ func (c *Client) Lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 		return out, err
 	}
 	c.met.entryMiss.Inc()
-	out, err := c.lookup(ctx, parent, name)
+	out, cookie, err := c.lookupEntry(ctx, parent, name)
 	if err == nil || errors.Is(err, status.NotFound) {
-		c.prefetch.miss(p, prefetch.Lookup{Dir: parent, Name: name, Ino: out.Attr.Ino})
+		c.prefetch.miss(p, prefetch.Lookup{Dir: parent, Name: name, Ino: out.Attr.Ino, Cookie: cookie})
 	}
 	return out, err
 }
 
+// lookup asks the master.
 func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Node, error) {
+	out, _, err := c.lookupEntry(ctx, parent, name)
+	return out, err
+}
+
+// lookupEntry is lookup with wire.EntryReply.Cookie.
+func (c *Client) lookupEntry(ctx context.Context, parent inode.Ino, name string) (_ Node, cookie uint64, _ error) {
 	var reply wire.EntryReply
 	var out Node
 	p := c.table.get(parent)
 	defer p.unpin()
 	if c.async.concerns(meta.Name{Dir: p.ino, Name: name}) || c.maybeSnapDir(parent, name) { // the master may not have the directory yet
 		if err := c.settle(ctx, p); err != nil {
-			return Node{}, err
+			return Node{}, 0, err
 		}
 	}
 	p.mu.Lock()
@@ -54,7 +61,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	}()
 	if bin {
 		if err := c.awaitRemovals(ctx); err != nil {
-			return Node{}, err
+			return Node{}, 0, err
 		}
 	}
 	err := c.ses.Do(ctx, req, &reply, func(k *session.Call, err error) {
@@ -63,15 +70,15 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 		}
 	})
 	if err != nil {
-		return Node{}, err
+		return Node{}, 0, err
 	}
 	if !reply.Found {
 		if c.unlisted(parent, name) {
 			out.EntryTTL = 0
 		}
-		return out, status.NotFound
+		return out, 0, status.NotFound
 	}
-	return out, nil
+	return out, reply.Cookie, nil
 }
 
 // cached answers a Lookup from what is known here; ok false: it is not known.

@@ -156,3 +156,15 @@ func TestPackedEntriesAreBounded(t *testing.T) {
 	}
 	eventually(t, "the others have gone back", func() bool { return cl.capabilities() <= size+1 })
 }
+
+func TestLookupTellsThePrefetcherTheCookie(t *testing.T) {
+	cl := startPatient(t)
+	dir, _ := makeMany(t, cl, "d", 3)
+	c := cl.connect(nil)
+	_, first, err := c.lookupEntry(bg, dir, "f0")
+	noError(t, err)
+	_, last, err := c.lookupEntry(bg, dir, "f2")
+	if noError(t, err); max(first, last)-min(first, last) != 2 {
+		t.Errorf("the cookies are %d and %d", first, last)
+	}
+}

@@ -58,6 +58,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 		reply.DirRights = l.caps.GrantNames(q.s.id, m.Parent)
 	}
 	if found {
+		reply.Cookie = l.cookie(m.Parent, m.Name)
 		l.describe(q.s, ino, reply)
 		l.show(q, &reply.Attr)
 	} else {

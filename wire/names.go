@@ -98,7 +98,7 @@ type EntryReply struct {
 	Target    []byte // of a symbolic link
 	// Names comes only from masters of 0.5.0 and 0.6.0, and mounts ignore it. With the feature Release5.
 	Names NameFilter
-	// Cookie is that of the name that a change has made, as in DirEntry; 0: not known. With the feature Release6.
+	// Cookie is that of the name that was made or found, as in DirEntry; 0: not known. With the feature Release6.
 	Cookie uint64
 	// DirVersion is that of the directory of a Lookup. With the feature Release6.
 	DirVersion inode.Version

@@ -24,6 +24,8 @@ type Lookup struct {
 	Dir  inode.Ino
 	Name string
 	Ino  inode.Ino // 0: the name does not exist
+
+	Cookie uint64 // of a name that the master has found, as in wire.DirEntry; 0: not known
 }
 
 // Hit notes a lookup of an existing name that the mount has answered from its cache.
@@ -61,7 +63,13 @@ func (p *Policy) Miss(now int64, l Lookup, size int) (b Batch) {
 		return b
 	}
 	w.use(now, missGain, false)
-	d.pages.missed(now)
+	if l.Ino != 0 {
+		d.stride.missed(l.Cookie)
+	}
+	if d.pages.missed(now); d.stride.sparse(size) {
+		d.pages.misses = 0
+		return b
+	}
 	switch expected := d.needs.has(Entries) || d.pages.misses >= smallAfter && size <= PageSize; {
 	case expected && !d.pages.begun && w.take(int64(size)+pageCost):
 		b.Pages = append(b.Pages, d.pages.all(d.ino, size))

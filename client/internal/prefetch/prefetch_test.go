@@ -129,7 +129,7 @@ func (m *mount) list(dir inode.Ino) []wire.DirEntry {
 }
 
 func (m *mount) lookup(dir inode.Ino, e *wire.DirEntry) {
-	l := Lookup{dir, e.Name, e.Attr.Ino}
+	l := Lookup{dir, e.Name, e.Attr.Ino, e.Cookie}
 	if m.used[Entries]++; m.named[l.Ino] {
 		m.step(m.Hit(m.now, l))
 		return

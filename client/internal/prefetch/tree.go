@@ -75,6 +75,7 @@ type dir struct {
 	last    [needs]int32 // index of the one that was used last
 
 	pages  pager
+	stride stride
 	series numbered
 }
 
