@@ -51,14 +51,29 @@ func newAsyncOps(c *Client) *asyncOps {
 
 // ready says whether another change can be made early.
 func (e *asyncOps) ready() bool {
-	_, changing := e.c.policy.rule()
-	if changing || e.c.cfg.disabled.Has(optim.Async) || !e.c.Defers() || e.disk.Failing() {
+	if !e.enabled() {
 		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	window := e.c.asyncWindow.Load()
 	return e.queue.Ready() && (window == 0 || int64(e.queue.Open()) < window)
+}
+
+// readyNameless is ready for a file that has never had a name. A mount that is to have no intent log needs none for it:
+// see node.volatile. Under a limit of operations other mounts would have to wait for the creation's turn.
+func (e *asyncOps) readyNameless() bool {
+	if !e.enabled() || e.c.asyncWindow.Load() != 0 || e.c.space.memoryLevel() != wire.MemoryFree {
+		return false
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.queue.Ready() || e.c.cfg.Intents == "" && e.file == nil && e.queue.HasRoom()
+}
+
+func (e *asyncOps) enabled() bool {
+	_, changing := e.c.policy.rule()
+	return !changing && !e.c.cfg.disabled.Has(optim.Async) && e.c.Defers() && !e.disk.Failing()
 }
 
 // add puts a change that has been made here behind the others. The mu of the

@@ -81,6 +81,8 @@ type Client struct {
 	unwritten atomic.Int64 // files that were made since the last write
 	spares    int64        // sparesMost, but in tests
 
+	lostW atomic.Uint64 // counts the files on which the master has not confirmed W
+
 	asyncWindow atomic.Int64 // operations that may be open under a limit; 0: there is none
 	shareNot    atomic.Int64 // until then the cluster is not asked to share chunks
 	atimes      atimes

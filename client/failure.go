@@ -111,18 +111,18 @@ func (n *node) renameFailure() error {
 	return ErrWritesLost
 }
 
-// firstNameFailure is renameFailure for a link that publishes a file of O_TMPFILE.
+// firstNameFailure keeps a file of O_TMPFILE from getting a name while it has a loss that no Sync has reported.
 func (n *node) firstNameFailure(ctx context.Context) error {
 	n.mu.Lock()
-	lost := n.failsRename()
+	lost := n.loss.unreported() && n.attr.Kind != inode.Dir
 	n.mu.Unlock()
 	if !lost {
 		return nil
 	}
-	if file, err := n.c.GetAttr(ctx, n.ino); err != nil || file.Attr.Nlink > 0 {
+	if file, err := n.c.GetAttr(ctx, n.ino); err == nil && file.Attr.Nlink > 0 {
 		return nil
 	}
-	return n.renameFailure()
+	return ErrWritesLost
 }
 
 // failsRename reports whether the file has a loss that neither a Sync nor a rename has returned. mu is held.

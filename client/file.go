@@ -94,8 +94,11 @@ func (n *node) enterToOpen(ctx context.Context) error {
 }
 
 // open makes a File, which takes over one pin of n. mu is held.
-func (n *node) open(flags uint32) *File {
-	f := n.newFile(flags, n.life.Unheld())
+func (n *node) open(flags uint32) *File { return n.openAs(flags, n.life.Unheld()) }
+
+// openAs is open for a caller that knows File.WasRemoved. mu is held.
+func (n *node) openAs(flags uint32, late bool) *File {
+	f := n.newFile(flags, late)
 	f.saveOpen()
 	f.noteOpen()
 	return f

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/mount/fileproto"
 	"github.com/varvefs/varve/internal/mount/nameproto"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -29,6 +30,28 @@ func (h host) Call(ctx context.Context, req, reply wire.Message, install func(fi
 		return h.c.ses.Do(ctx, req, reply, nil)
 	}
 	return h.c.ses.Do(ctx, req, reply, func(k *session.Call, err error) { install(k, err) })
+}
+
+// A master of 0.6.0 ignores after. If one takes over, it gets the change only if the mount has kept all its W, so that the
+// Commit succeeds.
+func (h host) CallAfter(ctx context.Context, commit *fileproto.Commit, after *uint64, req, reply wire.Message,
+	install func(fileproto.Call, error),
+) error {
+	c, losses := h.c, h.c.lostW.Load()
+	known := c.ses.Features().Has(wire.Release7)
+	c.met.commits.Inc()
+	c.met.committed.Inc()
+	*after = c.ses.Start(&commit.Req, &commit.Reply, func(k *session.Call, err error) { commit.Install(k, err) })
+	defer c.ses.Flush()
+	if !known {
+		return status.Again
+	}
+	return h.Call(session.Fenced(ctx, func() error {
+		if c.ses.Features().Has(wire.Release7) || c.lostW.Load() == losses {
+			return nil
+		}
+		return status.Errorf(status.NoLease, "%T: capability W was lost before the reply came", req)
+	}), req, reply, install)
 }
 
 func (h host) Mark() uint64                               { return h.c.ses.Mark() }
@@ -80,6 +103,8 @@ func (h host) Send(files []*fileproto.Inode)      { h.c.sendTogether(appendNodes
 func (h host) Ready(adds bool) bool {
 	return (!adds || h.c.space.memoryLevel() == wire.MemoryFree) && h.c.async.ready()
 }
+
+func (h host) ReadyNameless() bool { return h.c.async.readyNameless() }
 
 func (h host) AwaitTurn(ctx context.Context, a *nameproto.Change) error {
 	return h.c.async.awaitTurn(ctx, a)

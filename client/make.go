@@ -137,8 +137,12 @@ func (k *maker) Charge(ctx context.Context) (ok bool) {
 	p := k.dir
 	p.mu.Lock()
 	_, known := p.xattr(inode.XattrDefault)
-	ask := !known && p.proto.Changeable()
+	ask := !known && (p.proto.Changeable() || k.req.Name == "" && p.can(inode.R))
+	limited := p.attr.Flags&inode.HasQuota != 0
 	p.mu.Unlock()
+	if limited && k.req.Name == "" {
+		return false
+	}
 	if ask {
 		_, _ = p.c.GetXattr(ctx, p.ino, inode.XattrDefault) // without it the master makes the name
 	}
@@ -177,7 +181,7 @@ func (k *maker) Queued(made *nameproto.Inode, access inode.ACL) {
 		n.target = []byte(k.req.Target)
 	case k.req.Open:
 		n.file().bill.account = k.account
-		k.file = n.pin().open(k.flags)
+		k.file = n.pin().openAs(k.flags, false)
 	}
 }
 
@@ -186,7 +190,7 @@ func (k *maker) Answered(made *nameproto.Inode, r *wire.EntryReply) {
 	case k.req.What == inode.Symlink && n.can(inode.R):
 		n.target = r.Target
 	case k.req.Open:
-		k.file = n.pin().open(k.flags)
+		k.file = n.pin().openAs(k.flags, false)
 	}
 }
 

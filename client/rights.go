@@ -84,6 +84,9 @@ func (n *node) confirm(r inode.Rights) bool {
 // keepOnly is confirm with mu held.
 func (n *node) keepOnly(r inode.Rights) bool {
 	loss := n.proto.Confirm(r)
+	if loss.Gone&inode.W != 0 && n.data != nil {
+		n.c.lostW.Add(1)
+	}
 	if loss.Gone&inode.D != 0 {
 		n.dropNames()
 	}

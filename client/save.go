@@ -36,7 +36,7 @@ type savedFile struct {
 // save brings the node's record up to date. mu is held.
 func (n *node) save(state *saved.State) {
 	var flags saved.InodeFlags
-	if n.dirty() {
+	if n.dirty() || n.volatile() {
 		flags |= saved.Dirty
 	}
 	if n.loss.unreported() && !n.life.Freed() {
@@ -76,6 +76,12 @@ func (n *node) dirty() bool {
 		s.durable = s.writes
 	}
 	return s.durable != s.writes
+}
+
+// volatile reports whether the death of this process would lose async operations, since the mount has no intent log. It
+// makes them only on files that have never had a name. mu is held.
+func (n *node) volatile() bool {
+	return n.c.cfg.Intents == "" && !n.life.Freed() && (n.proto.Async.Any() || n.data != nil && n.data.Intends())
 }
 
 // lendName returns ttl when a successor would know that the kernel may have a name, and else 0.

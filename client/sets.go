@@ -21,7 +21,8 @@ const settable = wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime | wire
 // setEarly carries out a SetAttr before the master knows of it; ok false: it
 // cannot, and nothing has happened.
 func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out Node, ok bool) {
-	if set.Valid&^settable != 0 || !c.async.ready() {
+	ready := c.async.ready()
+	if set.Valid&^settable != 0 || !ready && !n.queuesAsNameless() {
 		return Node{}, false
 	}
 	if set.ClearIDs && c.ses.Features().Has(wire.Release6) {
@@ -34,11 +35,20 @@ func (c *Client) setEarly(ctx context.Context, n *node, set *wire.SetAttr) (out 
 		n.leave(inode.W)
 		set.Mode = set.ModeAfter(n.attr.Mode)
 	}
-	if !n.proto.Settable() || n.data != nil && n.data.Outgrown(n.proto.Becomes(set)) {
+	if !ready && !n.proto.Nameless() || !n.proto.Settable() || n.data != nil && n.data.Outgrown(n.proto.Becomes(set)) {
 		return Node{}, false
 	}
 	n.set(set)
 	return Node{Attr: n.attr, AttrTTL: c.ttl()}, true
+}
+
+// queuesAsNameless reports whether the file's changes can be async because it has never had a name. The caller checks
+// nameproto.Inode.Nameless again when it has taken mu for the change.
+func (n *node) queuesAsNameless() bool {
+	n.mu.Lock()
+	nameless := n.proto.Nameless()
+	n.mu.Unlock()
+	return nameless && n.c.async.readyNameless()
 }
 
 // set carries out a SetAttr here. Without a prefetched W the call would have waited for the master, so under that it goes
@@ -56,6 +66,7 @@ func (n *node) set(set *wire.SetAttr) {
 	if n.proto.Async.Setting() || n.fetched && n.proto.Queueable() {
 		n.enqueueSets()
 	}
+	n.proto.ExpectLink()
 }
 
 // enqueueSets puts what a Commit was to tell of mode, owner and access time into the line. mu is held.

@@ -177,12 +177,13 @@ func (c *Client) xattrEarly(ctx context.Context, n *node, req wire.Message) bool
 	if !isSet {
 		set = &wire.SetXattr{Name: req.(*wire.RemoveXattr).Name}
 	}
-	if !c.async.ready() || isSet && !c.proto.Host.Ready(true) {
+	ready := c.proto.Host.Ready(isSet)
+	if !ready && !n.queuesAsNameless() {
 		return false
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.needsW(ctx); !n.proto.Queueable() || !n.xattrs.complete(&n.attr) {
+	if n.needsW(ctx); !ready && !n.proto.Nameless() || !n.proto.Queueable() || !n.xattrs.complete(&n.attr) {
 		return false
 	}
 	var code status.Code

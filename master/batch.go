@@ -48,11 +48,15 @@ func (b *batcher) add(c *change, e state.Entry, life uint64) (full bool) {
 			data: b.buffer[:0],
 		}
 	}
+	c.batch = b.open
 	b.open.entries = append(b.open.entries, e)
 	b.open.changes = append(b.open.changes, c)
 	b.open.data = state.AppendEntry(b.open.data, &b.open.entries[len(b.open.entries)-1])
 	return len(b.open.data) >= maxBatch
 }
+
+// gathers reports whether a change is in the open batch, so that the next operation shares its fate.
+func (b *batcher) gathers(c *change) bool { return b.open != nil && c.batch == b.open }
 
 // due reports whether a batch has gathered and the journal has room for it.
 func (b *batcher) due() bool { return b.open != nil && b.inFlight < maxInFlight }

@@ -54,6 +54,7 @@ type change struct {
 	confined *request
 	draining time.Time // when it first had to drain confined writers
 	logged   bool      // its operation is in the pipeline
+	batch    *batch    // that has its operation
 
 	heard bool // chunkservers were asked for news of copies
 

@@ -408,6 +408,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		reply.NewDirRights = c.dirRights(m.NewParent, m.NewName, m.Want)
 		return reply
 	})
+	l.afterCommit(c, m.After, m.Moved, m.NewParent)
 	l.begin(c)
 }
 
@@ -436,6 +437,7 @@ func (l *loop) link(q *request, m *wire.Link) {
 		reply.Rights = l.caps.Grant(c.s.id, res.Ino, inode.R)
 		return reply
 	})
+	l.afterCommit(c, m.After, m.Ino, m.Parent)
 	l.begin(c)
 }
 

@@ -254,8 +254,10 @@ type Rename struct {
 	Open      bool
 	Early
 	By *Remover // nil: not known
-	// Moved is the inode that an async operation has shown under the new name, or 0. With the feature Release7.
+	// Moved is the inode that an async operation has shown under the new name, or that After speaks of, or 0. With the
+	// feature Release7.
 	Moved inode.Ino
+	After uint64 // as in Link
 }
 
 func (*Rename) Kind() Kind { return KindRename }
@@ -274,6 +276,7 @@ func (m *Rename) Fields(c *codec.Codec) {
 	}
 	if has(c, Release7) {
 		codec.Uint(c, &m.Moved)
+		c.U64(&m.After)
 	}
 }
 
@@ -335,6 +338,10 @@ type Link struct {
 	Ino    inode.Ino
 	Parent inode.Ino
 	Name   string
+	// After, unless 0, is the Seq of a Commit of this file alone that was sent just before, so that both can share an entry
+	// of the changelog. The change fails with status.Again unless the master knows that the Commit succeeds. With the
+	// feature Release7.
+	After uint64
 }
 
 func (*Link) Kind() Kind { return KindLink }
@@ -343,6 +350,9 @@ func (m *Link) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	codec.Uint(c, &m.Parent)
 	c.Str(&m.Name, maxName)
+	if has(c, Release7) {
+		c.U64(&m.After)
+	}
 }
 
 // Readlink asks for a symbolic link's target. Reply: BytesReply.

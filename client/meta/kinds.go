@@ -16,7 +16,12 @@ type Kind struct {
 // Kinds are the changes that a mount can make before the master knows of them.
 var Kinds = map[wire.Kind]Kind{
 	wire.KindMake: kindOf[wire.Make, wire.EntryReply](Kind{},
-		func(m *wire.Make) []inode.Ino { return []inode.Ino{m.Parent} }),
+		func(m *wire.Make) []inode.Ino {
+			if m.Name == "" {
+				return []inode.Ino{m.Ino}
+			}
+			return []inode.Ino{m.Parent}
+		}),
 	wire.KindLink: kindOf[wire.Link, wire.EntryReply](Kind{Untimed: true},
 		func(m *wire.Link) []inode.Ino { return []inode.Ino{m.Parent, m.Ino} }),
 	wire.KindRemove: kindOf[wire.Remove, wire.RemoveReply](Kind{},

@@ -110,7 +110,10 @@ func NewQueue[C Change]() *Queue[C] {
 const Most = 4096
 
 // Ready says whether another change can be made before the master knows of it.
-func (q *Queue[C]) Ready() bool { return len(q.open) < Most && q.Log.room() && !q.overtaken() }
+func (q *Queue[C]) Ready() bool { return q.Log.room() && q.HasRoom() }
+
+// HasRoom is Ready for a change that can do without an intent log.
+func (q *Queue[C]) HasRoom() bool { return len(q.open) < Most && !q.overtaken() }
 
 // Latest is the place of the last change so far.
 func (q *Queue[C]) Latest() uint64 { return q.places }

@@ -149,6 +149,17 @@ func (s *Session) Queue(k *Call) bool {
 	return s.begin(k)
 }
 
+// Start is Do for a change whose caller does not wait. It leaves with the next call, or at Flush. Start returns its request
+// ID, or 0 if the session is closed.
+func (s *Session) Start(req, reply wire.Message, install func(*Call, error)) (id uint64) {
+	if !s.begin(&Call{Req: req, Reply: reply, Install: install}) {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return req.(reconnect.Change).OnceOf().Seq
+}
+
 // Number gives a change its request ID, before it is given to Queue.
 func (s *Session) Number(m wire.Message) {
 	s.mu.Lock()

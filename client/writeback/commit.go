@@ -286,6 +286,9 @@ func (f *File) DropSets() (sets uint32, kill bool) {
 // Intend notes the intent of what is left for the Commit.
 func (f *File) Intend(intent int) { f.intents = append(f.intents, intent) }
 
+// Intends reports whether attributes that were Set wait for a Commit, or for its answer.
+func (f *File) Intends() bool { return len(f.intents)+len(f.commit.intents) > 0 }
+
 // Learn takes size and time of writing that the master has sent; false: there is newer here, or
 // what they were has still to tell whether stranded data may be written. shown: programs see what is here,
 // and not what was known before others could change the file. Then it may also be newer while the file is claimed.

@@ -40,7 +40,7 @@ func (f *File) plain() bool { return !f.stranded && !f.hasSets() && !f.untold() 
 // hasSets reports whether attributes that were set or cleared here wait for a Commit, or for its answer.
 func (f *File) hasSets() bool {
 	sets, kill := f.Local()
-	return kill || sets != 0 || len(f.intents)+len(f.commit.intents) > 0
+	return kill || sets != 0 || f.Intends()
 }
 
 // kept says whether all replicas of a chunk keep what the file is.

@@ -10,11 +10,11 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// commit is one wire.Commit in flight.
-type commit struct {
-	req   wire.Commit
-	reply wire.CommitReply
-	files []*Inode // of req.Files
+// Commit is one wire.Commit in flight.
+type Commit struct {
+	Req   wire.Commit
+	Reply wire.CommitReply
+	files []*Inode // of Req.Files
 	last  error    // the result for the last file
 }
 
@@ -22,16 +22,16 @@ type commit struct {
 // data that it reports as written must be durable already. Each file acts on its own result; the error is that of the
 // call, or else of the last file.
 func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) error {
-	c := &commit{files: make([]*Inode, 0, len(files))}
-	var shared *commit // files under a shared W need a request of their own
+	c := &Commit{files: make([]*Inode, 0, len(files))}
+	var shared *Commit // files under a shared W need a request of their own
 	for _, f := range files {
 		f.owner.Lock()
 		switch file, ok := f.Compose(how); {
 		case ok && f.caps.Shared():
-			shared = cmp.Or(shared, &commit{req: wire.Commit{Shared: true}})
-			shared.req.Files, shared.files = append(shared.req.Files, file), append(shared.files, f)
+			shared = cmp.Or(shared, &Commit{Req: wire.Commit{Shared: true}})
+			shared.Req.Files, shared.files = append(shared.Req.Files, file), append(shared.files, f)
 		case ok:
-			c.req.Files, c.files = append(c.req.Files, file), append(c.files, f)
+			c.Req.Files, c.files = append(c.Req.Files, file), append(c.files, f)
 		default:
 			if !f.life.Freed() && !f.Async.Making && (!f.holdsW() || f.data.Stranded()) {
 				c.last = status.Errorf(status.NoLease, "inode %d: capability W was lost", f.ino)
@@ -47,36 +47,59 @@ func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) e
 }
 
 // sendBoth sends two commits concurrently. If one waited for the other, its W could be lost and granted anew meanwhile.
-func (m *Mount) sendBoth(ctx context.Context, c, shared *commit) error {
+func (m *Mount) sendBoth(ctx context.Context, c, shared *Commit) error {
 	if len(c.files) > 0 && !m.Host.Go(func() { _ = m.send(m.Life, c) }) {
 		_ = m.send(ctx, c) // fails, since the mount has ended, and unclaims the files
 	}
 	return m.send(ctx, shared)
 }
 
-func (m *Mount) send(ctx context.Context, c *commit) error {
+func (m *Mount) send(ctx context.Context, c *Commit) error {
 	if len(c.files) == 0 {
 		return c.last
 	}
-	err := m.Host.Call(context.WithoutCancel(ctx), &c.req, &c.reply, c.install)
+	err := m.Host.Call(context.WithoutCancel(ctx), &c.Req, &c.Reply, c.Install)
 	if err == nil {
 		return c.last
 	}
-	// install unclaims the files. It may still run if only the caller has given up, but not once the mount has ended.
-	if m.ended() {
-		for _, f := range c.files {
-			f.owner.Lock()
-			f.data.Unclaim()
-			f.owner.Unlock()
-		}
-	}
+	m.Abandon(c)
 	return err
 }
 
-func (c *commit) install(_ Call, err error) {
+// Abandon follows a failed call with a Commit. Its Install unclaims the files, and may still run if only the caller has
+// given up, but not once the mount has ended.
+func (m *Mount) Abandon(c *Commit) {
+	if !m.ended() {
+		return
+	}
+	for _, f := range c.files {
+		f.owner.Lock()
+		f.data.Unclaim()
+		f.owner.Unlock()
+	}
+}
+
+// ComposeAll claims the file for a Commit that the caller sends, and whose success makes all writes and attributes
+// durable. It gives W back if the file is closed. It returns nil if there is nothing to commit, or if one Commit may not
+// be enough.
+func (f *Inode) ComposeAll() *Commit {
+	d := f.data
+	if d == nil || f.W() != WLent || f.Async.Any() || !d.Durable(d.Stamp()) || !d.Counted() || !d.Claim() {
+		return nil
+	}
+	file, ok := f.Compose(writeback.CommitIdle)
+	if !ok {
+		d.Unclaim()
+		return nil
+	}
+	return &Commit{Req: wire.Commit{Files: []wire.CommitFile{file}}, files: f.alone[:]}
+}
+
+// Install takes the answer, as for Host.Call.
+func (c *Commit) Install(_ Call, err error) {
 	for i, f := range c.files {
 		f.owner.Lock()
-		c.last = f.Committed(&c.req.Files[i], &c.reply, i, err)
+		c.last = f.Committed(&c.Req.Files[i], &c.Reply, i, err)
 		f.owner.Unlock()
 	}
 }

@@ -194,6 +194,23 @@ func (f *Inode) FlushDurable(ctx context.Context) error {
 	return err
 }
 
+// SyncData is the part of an fsync that precedes its Commit, for callers that go on with ComposeAll.
+func (f *Inode) SyncData(ctx context.Context) error {
+	if err := f.AwaitMade(ctx); err != nil {
+		return err
+	}
+	if d := f.data; d != nil && !d.Stranded() {
+		if f.Async.Any() {
+			f.m.Host.SendAsync()
+		}
+		d.SyncLast(f.Is(), 0)
+		if err := f.FlushDurable(ctx); err != nil {
+			return err
+		}
+	}
+	return f.AwaitLogged(ctx)
+}
+
 // durable reports whether the writes up to stamp are on the disks of all replicas, or the file is gone.
 func (f *Inode) durable(stamp uint64) bool { return f.life.Freed() || f.data.Durable(stamp) }
 

@@ -37,6 +37,7 @@ func (n *Inode) Enqueue(req wire.Message) {
 	}
 	n.owner.Pin()
 	n.m.Host.Add(c)
+	n.ExpectLink()
 }
 
 // AttrChange returns the Change for a request that changes only the inode's attributes. out, which may be nil, receives

@@ -29,7 +29,12 @@ func (m *Mount) Ask(ctx context.Context, c *Change) error {
 	if err := m.Host.AwaitTurn(ctx, c); err != nil {
 		return err
 	}
-	return m.Host.Call(ctx, c.Req, c.Reply, func(k fileproto.Call, err error) {
+	return m.Host.Call(ctx, c.Req, c.Reply, m.installer(c))
+}
+
+// installer returns what takes the answer to a change whose caller waits.
+func (m *Mount) installer(c *Change) func(fileproto.Call, error) {
+	return func(k fileproto.Call, err error) {
 		if c.Install(k, err); err == nil {
 			return
 		}
@@ -40,7 +45,7 @@ func (m *Mount) Ask(ctx context.Context, c *Change) error {
 				}
 			})
 		}
-	})
+	}
 }
 
 // Changeable reports whether an async operation may change names in the directory.

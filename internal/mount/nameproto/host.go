@@ -20,6 +20,10 @@ type Host interface {
 
 	// Pin returns the Inode for a number, and keeps it in the mount's table until Owner.Unpin.
 	Pin(inode.Ino) *Inode
+	// CallAfter is Call for a change that depends on a Commit, which it sends along. It stores the Commit's request ID in
+	// after, a field of req. The Commit is sent whatever becomes of the change.
+	CallAfter(ctx context.Context, commit *fileproto.Commit, after *uint64, req, reply wire.Message,
+		install func(fileproto.Call, error)) error
 	// Find asks the master which inode has a name.
 	Find(ctx context.Context, dir inode.Ino, name string) (inode.Ino, error)
 	// Crowded reports whether the mount has cached as many names as it may.
@@ -45,6 +49,8 @@ type Queue interface {
 	WantsW() bool
 	// Ready reports whether another async operation can be queued. adds: it takes memory of the masters.
 	Ready(adds bool) bool
+	// ReadyNameless is Ready for an operation on a file that has never had a name, which needs no intent log.
+	ReadyNameless() bool
 	// Add queues an async operation. The lock of its directory is held, so the order is the one that programs have seen.
 	Add(*Change)
 	// Persist waits until the queued operations would survive the death of the mount's processes. No lock is held.
@@ -110,8 +116,8 @@ type Owner interface {
 	Unflushed() bool
 	// Fsync is fileproto.Inode.Fsync, after which the file is not Dirty.
 	Fsync(context.Context) error
-	// LostWrites fails, once, if the file has lost writes. It precedes a rename that replaces another file by this one, or
-	// else a link, which fails only for a file without a name. The lock is not held.
+	// LostWrites fails if the file has lost writes or async operations. It precedes a rename that replaces another file by
+	// this one, or else a link, which fails only for a file without a name. The lock is not held.
 	LostWrites(ctx context.Context, link bool) error
 
 	// Made follows the answer to the inode's creation.

@@ -31,8 +31,9 @@ type Inode struct {
 	m     *Mount
 	owner Owner
 
-	linking atomic.Int32 // calls of Link for the inode that are under way
-	untimed bool         // the master has stamped a logged operation by its own clock; see correctTimes
+	linking  atomic.Int32 // calls of Link for the inode that are under way
+	untimed  bool         // the master has stamped a logged operation by its own clock; see correctTimes
+	nameless bool         // this process has made the file without a name, and has given it none
 
 	// Changed is when an async operation has last changed the inode, in monotonic nanoseconds.
 	Changed int64

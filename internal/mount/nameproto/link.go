@@ -23,11 +23,13 @@ func (m *Mount) Link(ctx context.Context, n, dir *Inode, name string, mayQueue b
 	defer n.linking.Add(-1)
 	var out Entry
 	ino, reply := n.Ino(), &wire.EntryReply{}
+	req := &wire.Link{Ino: ino, Parent: dir.Ino(), Name: name}
 	c := &Change{Op: meta.Op{
-		Req: &wire.Link{Ino: ino, Parent: dir.Ino(), Name: name}, Reply: reply, Names: []meta.Name{{Dir: dir.Ino(), Name: name}},
+		Req: req, Reply: reply, Names: []meta.Name{{Dir: dir.Ino(), Name: name}},
 		Inodes: []inode.Ino{dir.Ino(), ino}, Made: ino, Free: true, Stamp: true, Publishes: ino,
 	}}
 	c.Install = func(k fileproto.Call, err error) {
+		n.locked(func() { n.nameless = n.nameless && err != nil })
 		out = n.takeAnswer(k, c, answer{rights: reply.Rights, attr: &reply.Attr}, err)
 		entry := dircache.Entry{Name: name, Ino: ino, Cookie: reply.Cookie}
 		out.EntryTTL = dir.takeAnswer(k, c, answer{reply.DirRights, &reply.Parent, entry}, err).EntryTTL
@@ -38,13 +40,11 @@ func (m *Mount) Link(ctx context.Context, n, dir *Inode, name string, mayQueue b
 			return out, nil
 		}
 	}
-	if err := n.syncPublished(ctx); err != nil {
+	file := &publication{n: n, link: true}
+	if err := file.prepare(ctx); err != nil {
 		return Entry{}, err
 	}
-	if err := n.owner.LostWrites(ctx, true); err != nil {
-		return Entry{}, err
-	}
-	switch err := m.Ask(ctx, c); {
+	switch err := file.ask(ctx, m, c, &req.After); {
 	case errors.Is(err, status.Stale), errors.Is(err, status.CrossDevice) && n.holds(n.Life().KeptOpen):
 		return Entry{}, status.NotFound // the program has not reached the file through the trash
 	case err != nil:

@@ -46,13 +46,13 @@ func (m *Mount) Make(ctx context.Context, dir *Inode, req *wire.Make, maker Make
 	c.Req, c.Reply, c.req.Want = req, &c.reply, m.Host.WantsW()
 	if req.Name != "" {
 		c.Names = []meta.Name{{Dir: dir.Ino(), Name: req.Name}}
-		if maker.Charge(ctx) {
-			if out, ok := c.queue(); ok {
-				m.Host.Persist(ctx)
-				return out, nil
-			}
-			maker.Settle()
+	}
+	if maker.Charge(ctx) {
+		if out, ok := c.queue(); ok {
+			m.Host.Persist(ctx)
+			return out, nil
 		}
+		maker.Settle()
 	}
 	c.Inodes = []inode.Ino{dir.Ino()}
 	c.Install = func(k fileproto.Call, err error) {
@@ -69,13 +69,14 @@ func (m *Mount) Make(ctx context.Context, dir *Inode, req *wire.Make, maker Make
 // queue makes the creation async; false: it cannot be, and nothing has happened.
 func (c *creation) queue() (out Entry, ok bool) {
 	dir, req, host := c.dir, c.req, c.dir.m.Host
-	if !host.Ready(true) {
+	named := req.Name != ""
+	if named && !host.Ready(true) || !named && !host.ReadyNameless() {
 		return out, false
 	}
 	dir.owner.Lock()
 	defer dir.owner.Unlock()
 	acl, known := c.maker.DefaultACL()
-	if !known || !dir.Changeable() || !dir.owner.Dir().Means(req.Name, 0) || dir.Attr().Nlink >= inode.LinkMax {
+	if !known || !dir.allowsMake(req.Name) {
 		return out, false
 	}
 	if req.Ino, ok = host.Number(); !ok {
@@ -91,12 +92,26 @@ func (c *creation) queue() (out Entry, ok bool) {
 	if req.What == inode.Dir {
 		subdirs = 1
 	}
-	dir.queueName(req.Name, req.Ino, req.Time, 1, subdirs)
-	out.EntryTTL = dir.owner.Lend(req.Name, req.Ino)
+	if named {
+		dir.queueName(req.Name, req.Ino, req.Time, 1, subdirs)
+		out.EntryTTL = dir.owner.Lend(req.Name, req.Ino)
+	} else {
+		dir.owner.Pin()
+		dir.Caps().Use(inode.R)
+		c.Free, req.Want = true, false
+	}
 	c.Made, c.Inodes = req.Ino, []inode.Ino{dir.Ino(), req.Ino}
 	c.Install = func(k fileproto.Call, err error) { c.install(k, n, err) }
 	host.Add(&c.Change)
 	return out, true
+}
+
+// allowsMake reports whether the creation of a name in the directory can be async.
+func (n *Inode) allowsMake(name string) bool {
+	if name == "" {
+		return n.allowsNameless()
+	}
+	return n.Changeable() && n.owner.Dir().Means(name, 0) && n.Attr().Nlink < inode.LinkMax
 }
 
 // predict gives a new inode the attributes and capabilities that the master will give it in a directory with this default
@@ -107,6 +122,10 @@ func (n *Inode) predict(dir *inode.Attr, req *wire.Make, defaultACL []byte) inod
 	acl, _ := inode.ParseACL(defaultACL)
 	access := a.Make(dir, acl, req.Umask, req.Time)
 	a.Flags |= dir.Flags & inode.HasQuota
+	if req.Name == "" {
+		a.Nlink = 0
+		n.bornNameless(a)
+	}
 	n.SetKnown(true)
 	n.Async = fileproto.AsyncOps{Count: 1, Making: true}
 	n.Caps().Own(inode.R)
@@ -133,18 +152,27 @@ func (n *Inode) predict(dir *inode.Attr, req *wire.Make, defaultACL []byte) inod
 func (c *creation) install(k fileproto.Call, n *Inode, err error) {
 	defer n.owner.Unpin()
 	c.maker.Settle()
+	asyncNameless := !c.Waits && c.req.Name == ""
 	n.locked(func() {
 		if !c.Waits {
 			n.Async.Making = false
 			n.endAsync(false)
 		}
 		if err != nil {
+			if asyncNameless {
+				n.refused(c.req, err)
+			}
 			n.Free()
 		} else {
 			c.installInode(k, n)
 		}
 		n.owner.Wake()
 	})
+	if asyncNameless { // it has not changed the directory
+		c.dir.locked(func() { c.dir.Leave(inode.R) })
+		c.dir.owner.Unpin()
+		return
+	}
 	r := &c.reply
 	entry := dircache.Entry{Name: c.req.Name, Ino: r.Attr.Ino, Cookie: r.Cookie}
 	c.shown.EntryTTL = c.dir.takeAnswer(k, &c.Change, answer{r.DirRights, &r.Parent, entry}, err).EntryTTL
@@ -175,8 +203,7 @@ func (c *creation) installInode(k fileproto.Call, n *Inode) {
 			n.owner.Dir().Install(k.Num(), dircache.Empty(&r.Attr, r.Rights))
 		}
 		if req.Name == "" {
-			n.Life().Learn(&r.Attr)
-			n.Life().Hold()
+			n.bornNameless(&r.Attr)
 		}
 		c.maker.Answered(n, r)
 	}

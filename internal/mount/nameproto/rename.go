@@ -22,7 +22,8 @@ type renaming struct {
 	req      *wire.Rename
 	reply    wire.RenameReply
 
-	synced bool // the writes that the new name shows are durable
+	source publication
+	synced bool // the writes that the new name shows are durable, but for what source.ask commits
 }
 
 // Rename moves the name of req from one directory to another. Without mayQueue it always waits for the master. If it has
@@ -43,7 +44,9 @@ func (m *Mount) Rename(ctx context.Context, from, to *Inode, req *wire.Rename, m
 		Req: req, Reply: &r.reply, Slow: true, Inodes: []inode.Ino{req.Parent, req.NewParent},
 		Names: []meta.Name{{Dir: req.Parent, Name: req.Name}, {Dir: req.NewParent, Name: req.NewName}},
 	}
-	if err := r.syncReplacement(ctx); err != nil {
+	mayQueue = mayQueue && m.Host.Ready(false) && from.holds(from.Changeable) && to.holds(to.Changeable)
+	defer r.source.end()
+	if err := r.syncSource(ctx, !mayQueue); err != nil {
 		return 0, 0, err
 	}
 	r.findInodes()
@@ -87,7 +90,7 @@ func (r *renaming) ask(ctx context.Context, sameQuotas bool) (err error) {
 	if err != nil {
 		return err
 	}
-	return r.m.Ask(ctx, &r.Change)
+	return r.source.ask(ctx, r.m, &r.Change, &r.req.After)
 }
 
 // CommitSize has the master know the size of a file that is about to come under other quotas, by which it may refuse that.

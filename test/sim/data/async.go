@@ -93,6 +93,8 @@ func (m mountHost) Ready(bool) bool {
 	return m.WantsW() && (m.guest == nil || m.guest.announced == nil) && m.async.queue.Ready()
 }
 
+func (m mountHost) ReadyNameless() bool { return m.Ready(true) }
+
 func (m mountHost) Number() (ino inode.Ino, ok bool) {
 	a := &m.async
 	if len(a.numbers) == 0 {

@@ -75,7 +75,7 @@ func (k *creator) Queued(n *nameproto.Inode, _ inode.ACL) {
 
 func (k *creator) Answered(n *nameproto.Inode, _ *wire.EntryReply) {
 	if k.made = fileOf(&n.Inode); k.req.Open {
-		k.opened = k.made.open()
+		k.opened = k.made.openAs(false)
 	}
 }
 

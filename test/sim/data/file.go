@@ -57,6 +57,8 @@ type file struct {
 	references      int    // by programs that do not have it open
 	written, synced int    // counts of writes: all, and those known to be durable
 	flushed         uint64 // data.Stamp at the last close(2)
+
+	xattrs []string // the names of those that were set while it had no name
 }
 
 // writes names its unwritten data in a failure.

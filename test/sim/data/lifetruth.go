@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // What must be true in the worlds of lives.go, beside what truth.go says of every byte and nametruth.go of every name:
@@ -14,6 +15,8 @@ import (
 //   - A mount loses neither W nor its writes on a dirty file that still exists, unless its lease has run out.
 //   - A rename or link is logged only when the mount's earlier writes to the file are durable. One that replaces nothing
 //     may go first after the mount's lease has run out.
+//   - If it is sent with the file's Commit, the changelog has the size first.
+//   - A file gets its first name only after all its extended attributes.
 //   - At rest, no mount holds or pins an inode, and no orphan is left.
 
 // promise is how far a mount had written a file when a program asked for a new name of it.
@@ -21,6 +24,8 @@ type promise struct {
 	f       *file  // nil: there is none
 	stamp   uint64 // of the mount's write-back
 	changes uint64 // see content.changes
+	size    uint64
+	losses  uint64 // that the mount had reported of the file
 	logged  bool   // the name is in the changelog
 }
 
@@ -29,7 +34,8 @@ func (m *mount) publishing(f *file, name meta.Name, call func()) {
 	if m.async.promises[name].f != nil {
 		return // another program is making that name
 	}
-	m.async.promises[name] = promise{f: f, stamp: f.data.Stamp(), changes: m.w.truth.files[f.ino].changes}
+	_, losses := f.data.Failure()
+	m.async.promises[name] = promise{f: f, stamp: f.data.Stamp(), changes: m.w.truth.files[f.ino].changes, size: f.attr.Size, losses: losses}
 	call()
 	delete(m.async.promises, name)
 }
@@ -52,6 +58,7 @@ func (w *world) published(session uint64, name meta.Name) {
 	if ino, _ := w.truth.st.Lookup(name.Dir, name.Name); ino != p.f.ino {
 		return // the old name had another file by then
 	}
+	w.checkComplete(m, p, m.async.open[k].Req)
 	if p.f.unsure && m.async.open[k].WasDeferred() {
 		return // see nameproto.Mount.CommitWrites
 	}
@@ -64,6 +71,26 @@ func (w *world) published(session uint64, name meta.Name) {
 		w.Failf("%s has given file %d the name %+v before its writes are durable", m.host, p.f.ino, name)
 	}
 	truth.settle(promised)
+}
+
+// checkComplete looks at what the changelog has of a file when it gets a name.
+func (w *world) checkComplete(m *mount, p *promise, req wire.Message) {
+	ino, after := p.f.ino, uint64(0)
+	switch req := req.(type) {
+	case *wire.Rename:
+		after = req.After
+	case *wire.Link:
+		after = req.After
+	}
+	if _, losses := p.f.data.Failure(); after != 0 && losses == p.losses && w.truth.attr(ino).Size < p.size {
+		w.Failf("%s has given file %d a name without its Commit", m.host, ino)
+	}
+	for _, name := range p.f.xattrs {
+		if _, ok := w.truth.st.Xattr(ino, name); !ok {
+			w.Failf("%s has given file %d a name without its attribute %s", m.host, ino, name)
+		}
+	}
+	w.stats.Lives.countIf(len(p.f.xattrs) > 0, namelessLinked)
 }
 
 // checkOpen follows each entry of the changelog.

@@ -25,6 +25,9 @@ const (
 	keptForKernel
 	deferredOps
 	namesPublished
+	namesWithCommit
+	namelessQueued
+	namelessLinked
 	kindsOfLifePath
 )
 
@@ -32,7 +35,8 @@ var lifePaths = [kindsOfLifePath]string{
 	openRemoved: "open files removed or replaced", dirtyRemoved: "dirty files removed or replaced",
 	linkedRemoved: "hard links removed or replaced", orphanWritten: "writes to orphans", trashWritten: "writes in the trash",
 	keptForKernel: "orphans kept for the kernel", deferredOps: "deferred renames and links",
-	namesPublished: "new names of written files",
+	namesPublished: "new names of written files", namesWithCommit: "renames and links sent with a Commit",
+	namelessQueued: "async creations without a name", namelessLinked: "first links after async operations",
 }
 
 // LifeStats counts how often a run has taken each path.
@@ -91,7 +95,11 @@ func (u *fileUser) call(home inode.Ino) {
 	}
 	at, other, async := draw(), draw(), !w.One(4)
 	dir := u.directory(at.Dir)
-	switch k := w.Rng.IntN(20); {
+	switch k := w.Rng.IntN(23); {
+	case k == 20, k == 21:
+		u.put(dir, other, async)
+	case k == 22:
+		u.replace(at, other, async)
 	case k < 6 && len(u.opened) > 0:
 		u.useOne(pick(w, u.opened))
 	case k < 8 && len(u.opened) > 0, len(u.opened) > 3:

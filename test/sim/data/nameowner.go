@@ -29,6 +29,16 @@ func (m mountHost) Find(_ context.Context, dir inode.Ino, name string) (inode.In
 	return 0, status.NotFound
 }
 
+func (m mountHost) CallAfter(ctx context.Context, commit *fileproto.Commit, after *uint64, req, reply wire.Message,
+	install func(fileproto.Call, error),
+) error {
+	m.start(&commit.Req, &commit.Reply, func(k *request, err error) { commit.Install(answered{k}, err) })
+	*after = commit.Req.Seq
+	err := m.Call(ctx, req, reply, install)
+	m.w.stats.Lives.countIf(err == nil, namesWithCommit)
+	return err
+}
+
 func (m mountHost) Features() wire.Features     { return wire.Supported &^ m.host.lacks }
 func (m mountHost) Root() inode.Ino             { return inode.Root }
 func (m mountHost) Confined() bool              { return m.guest != nil }
@@ -127,12 +137,18 @@ func (f fileOwner) Refused(wire.Message, error) {
 	}
 }
 
+func (f fileOwner) LostWrites(_ context.Context, link bool) error {
+	if err, _ := f.data.Failure(); link && f.attr.Nlink == 0 {
+		return err
+	}
+	return nil
+}
+
 // No mount here returns an idle W, prefetches, knows "..", or keeps the loss of writes for a rename.
 
-func (fileOwner) Relied()                                {}
-func (fileOwner) Watch()                                 {}
-func (fileOwner) AttrTTL() time.Duration                 { return 0 }
-func (fileOwner) LostWrites(context.Context, bool) error { return nil }
-func (fileOwner) Made()                                  {}
-func (fileOwner) Moved(inode.Ino, bool)                  {}
-func (fileOwner) UnlinksOne()                            {}
+func (fileOwner) Relied()                {}
+func (fileOwner) Watch()                 {}
+func (fileOwner) AttrTTL() time.Duration { return 0 }
+func (fileOwner) Made()                  {}
+func (fileOwner) Moved(inode.Ino, bool)  {}
+func (fileOwner) UnlinksOne()            {}

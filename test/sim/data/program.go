@@ -93,8 +93,10 @@ func (m *mount) openFile(ino inode.Ino) *open {
 	return f.open()
 }
 
-func (f *file) open() *open {
-	o := &open{file: f, late: f.life.Unheld()}
+func (f *file) open() *open { return f.openAs(f.life.Unheld()) }
+
+func (f *file) openAs(late bool) *open {
+	o := &open{file: f, late: late}
 	f.life.Open(o.late)
 	f.m.w.Notef("%s: opens file %d", f.m.host, f.ino)
 	_, o.seen = f.data.Failure()

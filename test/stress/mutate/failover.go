@@ -25,7 +25,7 @@ func all() []aimed {
 	return slices.Concat(list, indexMutations, listingMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations, sessionMutations, warmMutations, sharingMutations, beliefMutations,
 		sizeMutations, passMutations,
-		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
+		firstNameMutations, balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations,
 		publishMutations, lifeMutations(), rareLifeMutations, lastMutations, keptMutations, cacheMutations, nameMutations, rareMutations, walMutations, ssdMutations,
 		lostLogMutations, absenceMutations, memoryMutations, shutdownMutations)
 }

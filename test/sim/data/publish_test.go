@@ -1,0 +1,80 @@
+package data
+
+import (
+	"testing"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/test/sim/seed"
+	"github.com/varvefs/varve/wire"
+)
+
+// nameless makes a file without a name in the directory, by an async operation.
+func (f *file) nameless() *open {
+	made := (&fileUser{mount: f.m}).nameless(f, true)
+	f.m.w.require(made != nil && made.proto.Async.Making, "the creation is async")
+	return made
+}
+
+// A mount is cut off when it has sent a rename with its Commit. Both arrive after another mount has taken W from it.
+func TestRenameAfterARefusedCommit(t *testing.T) {
+	playLives(t, false, func(w *world, a, b *file) {
+		var f *open
+		a.step(func() {
+			f = a.create("n1", false)
+			f.close()
+			w.must("sync", f.proto.SyncData(forever))
+			w.isolate(a.m.host, w.masters[0].host)
+		})
+		renamed := false
+		a.m.Go(func() {
+			a.m.publishing(f.file, a.at("n2"), func() { a.m.move(a.at("n1"), a.at("n2"), 0, false) })
+			renamed = true
+		})
+		w.passUntil("the Commit is sent", f.data.Sealed)
+		b.step(func() { w.must("read", b.m.file(b.find("n1")).look(0, pageSize)) })
+		w.require(w.truth.attr(f.ino).Size == 0, "the other mount has found the file empty")
+		w.mend()
+		w.passUntil("the rename has returned", func() bool { return renamed })
+		w.require(w.stats.Lives[namesWithCommit] == 0, "the master has refused the first attempt")
+	})
+}
+
+// The master refuses an attribute that a program has set before the link.
+func TestLinkAfterARefusedAttribute(t *testing.T) {
+	for _, written := range []bool{false, true} {
+		playLives(t, false, func(w *world, a, _ *file) {
+			a.step(func() {
+				f := a.nameless()
+				if written {
+					f.mustWrite(0)
+				}
+				f.setXattr(&wire.SetXattr{Name: "user.a", Flags: inode.XattrReplace})
+				a.m.async.excuse()
+				a.m.publishing(f.file, a.at("n1"), func() { a.link("n1", f.ino, false) })
+				w.require(w.stats.Lost > 0, "the attribute is refused")
+				f.close()
+			})
+		})
+	}
+}
+
+// Another mount removes the directory in which a program has just made a file without a name.
+func TestNamelessFileOfARemovedDirectory(t *testing.T) {
+	playLives(t, false, func(w *world, a, b *file) {
+		var sub *file
+		a.step(func() {
+			a.m.calling(false, func() { sub, _, _ = a.make(&wire.Make{Parent: a.ino, Name: "sub", What: inode.Dir, Mode: 0o777}) })
+			sub.dir = true
+			a.m.reserve()
+			a.m.async.leaving = true // the queue waits
+			f := sub.nameless()
+			b.m.Go(func() { _, _ = b.m.proto.Remove(forever, &b.proto, &wire.Remove{Parent: b.ino, Name: "sub", Dir: true}) })
+			w.Sleep(100 * seed.Ms)
+			w.require(sub.caps.Revoking(inode.R), "the removal waits")
+			a.m.async.leaving = false
+			a.m.sendAsync(0)
+			f.settle()
+			f.close()
+		})
+	})
+}
