@@ -133,7 +133,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 	var place chunks.Placed
 	c := l.change(q, m.Once)
 	if m.Name != "" {
-		c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
+		c.claim.Names, c.claim.Blind = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}, m.Time != 0
 	}
 	c.op = func() (state.Op, error) {
 		if m.Ino == 0 { // else its memory was counted when the number was reserved

@@ -43,6 +43,7 @@ type Op struct {
 
 	Publishes inode.Ino // that it gives a new name: by a rename or a link
 	Unsynced  bool      // it is deferred until Queue.Synced
+	Vacates   bool      // a rename of whose names no earlier change is open, so that the master locks them when it arrives
 
 	deferred bool
 	state    State
@@ -96,6 +97,10 @@ type Queue[C Change] struct {
 	inside    map[inode.Ino]int // of them in flight, by directory
 	unsettled map[inode.Ino]int // of them open and unsettled, by inode
 	discards  []uint64          // the places of those that discard and are not answered, ascending
+
+	// See vacated.go.
+	vacated   map[Name]*Op
+	following map[inode.Ino]bool
 }
 
 // NewQueue returns an empty queue.
@@ -103,6 +108,7 @@ func NewQueue[C Change]() *Queue[C] {
 	return &Queue[C]{
 		names: make(map[Name]int), slow: make(map[Name]int), subjects: make(map[inode.Ino]int),
 		inside: make(map[inode.Ino]int), unsettled: make(map[inode.Ino]int),
+		vacated: make(map[Name]*Op), following: make(map[inode.Ino]bool),
 	}
 }
 
@@ -168,8 +174,12 @@ func (q *Queue[C]) Next() (c C, ok bool) {
 		return c, true
 	}
 	for {
-		if c, ok = q.next(); !ok || c.Base().Waits || !q.defers(c) {
+		if c, ok = q.next(); !ok || c.Base().Waits {
 			return c, ok
+		}
+		if !q.defers(c) {
+			q.vacate(c.Base())
+			return c, true
 		}
 	}
 }
@@ -204,7 +214,9 @@ func (q *Queue[C]) next() (c C, ok bool) {
 	if len(q.line) == 0 {
 		q.line = nil
 	}
-	q.leaving = true
+	if q.leaving = true; q.followsRename(c.Base()) {
+		q.follow(c.Base())
+	}
 	q.depart(c.Base())
 	return c, true
 }
@@ -244,8 +256,8 @@ func (q *Queue[C]) turn(o *Op) bool {
 
 // blocked says whether a change must wait for others in flight.
 func (q *Queue[C]) blocked(o *Op) bool {
-	return o.Quiet != 0 && q.inside[o.Quiet] > 0 || q.behindDiscard(o) ||
-		slices.ContainsFunc(o.Names, func(n Name) bool { return q.slow[n] > 0 })
+	return o.Quiet != 0 && q.inside[o.Quiet] > 0 || q.behindDiscard(o) || q.behindCreation(o) ||
+		slices.ContainsFunc(o.Names, func(n Name) bool { return q.slow[n] > 0 }) && !q.followsRename(o)
 }
 
 func (q *Queue[C]) behindDiscard(o *Op) bool {
@@ -283,7 +295,7 @@ func (q *Queue[C]) overtaking() int {
 	for i, c := range q.line {
 		if o := c.Base(); !o.Free {
 			made[o.Made] = made[o.Made] || len(o.Names) > 0
-		} else if !made[o.Made] && !slices.ContainsFunc(o.Names, func(n Name) bool { return made[n.Dir] }) {
+		} else if !made[o.Made] && !q.behindCreation(o) && !slices.ContainsFunc(o.Names, func(n Name) bool { return made[n.Dir] }) {
 			return i
 		} else {
 			made[o.Made] = true // the removal of a name must not overtake the link that keeps its file alive
@@ -307,6 +319,7 @@ func (q *Queue[C]) depart(o *Op) {
 func (q *Queue[C]) Answer(o *Op) {
 	o.state = Answered
 	q.Log.Done(o.intent)
+	q.endFollowing(o)
 	q.discards = without(q.discards, o.place)
 	for _, n := range o.Names {
 		less(q.names, n)

@@ -2,6 +2,7 @@ package nameproto
 
 import (
 	"context"
+	"slices"
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/writeback"
@@ -174,6 +175,7 @@ func (r *renaming) show() bool {
 	}
 	defer to.leaveW()
 	req.Time, req.Moved = r.m.Host.Wall(), n.Ino()
+	r.Vacates = !slices.ContainsFunc(r.Names, r.m.Host.Concerns)
 	n.owner.Pin() // the answer may come at once, and takes the other pins
 	defer n.owner.Unpin()
 	entries := 1

@@ -21,6 +21,8 @@ const Sharers uint64 = math.MaxUint64
 type Claim struct {
 	Session uint64 // 0: the master's own change
 	Names   []pipeline.Name
+	// Blind: its operation does not depend on what its names mean, so it may follow a logged change of its session at once.
+	Blind bool
 
 	marked []inode.Ino
 	locked bool
@@ -59,7 +61,7 @@ type marks struct {
 type lock struct {
 	id    uint64
 	owner *Claim
-	under *lock // of another session's change, which this one has overtaken
+	under *lock // of the change that this one has overtaken, or follows
 }
 
 func (l *lock) released() wait.Condition { return wait.Condition{Event: wait.NameUnlocked, Key: l.id} }
@@ -80,7 +82,7 @@ func New(waits *wait.Table, holdsDir func(session uint64, dir inode.Ino) bool) *
 // Lock takes all names of c and marks their directories, or takes none and returns the condition to wait for.
 func (t *Table) Lock(c *Claim) (until wait.Condition, ok bool) {
 	for _, n := range c.Names {
-		if l := t.locks[n]; l != nil && l.owner != c && !t.overtakes(c, l.owner, n.Dir) {
+		if l := t.locks[n]; l != nil && l.owner != c && !c.follows(l.owner) && !t.overtakes(c, l.owner, n.Dir) {
 			return l.released(), false
 		}
 	}
@@ -97,6 +99,11 @@ func (t *Table) Lock(c *Claim) (until wait.Condition, ok bool) {
 	}
 	c.locked = true
 	return wait.Condition{}, true
+}
+
+// follows reports whether c may go on although an earlier change has locked one of its names.
+func (c *Claim) follows(owner *Claim) bool {
+	return c.Blind && owner.logged && owner.Session == c.Session
 }
 
 // overtakes reports whether c goes before a change that has locked one of its names. While c's mount holds W on the
@@ -142,11 +149,11 @@ func (t *Table) LockedByOthers(n pipeline.Name, session uint64) bool {
 }
 
 // Overtaken returns the condition to wait for while another change of one of c's names is logged, and the state does
-// not show it yet. Two changes hold one name only if one has overtaken the other.
+// not show it yet. Two changes hold one name only if one has overtaken or follows the other.
 func (t *Table) Overtaken(c *Claim) (until wait.Condition, overtaken bool) {
 	for _, n := range c.Names {
 		for l := t.locks[n]; l != nil; l = l.under {
-			if l.owner.logged {
+			if l.owner.logged && !c.follows(l.owner) {
 				return l.released(), true
 			}
 		}

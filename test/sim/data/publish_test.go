@@ -68,7 +68,9 @@ func TestNamelessFileOfARemovedDirectory(t *testing.T) {
 			a.m.reserve()
 			a.m.async.leaving = true // the queue waits
 			f := sub.nameless()
-			b.m.Go(func() { _, _ = b.m.proto.Remove(forever, &b.proto, &wire.Remove{Parent: b.ino, Name: "sub", Dir: true}) })
+			b.m.Go(func() {
+				_, _ = b.m.proto.Remove(forever, &b.proto, &wire.Remove{Parent: b.ino, Name: "sub", Dir: true})
+			})
 			w.Sleep(100 * seed.Ms)
 			w.require(sub.caps.Revoking(inode.R), "the removal waits")
 			a.m.async.leaving = false
@@ -76,5 +78,57 @@ func TestNamelessFileOfARemovedDirectory(t *testing.T) {
 			f.settle()
 			f.close()
 		})
+	})
+}
+
+// entries counts the entries of the changelog that a program's calls take.
+func (f *file) entries(program func()) (n uint64) {
+	f.step(func() {
+		before := f.m.w.truth.index
+		program()
+		n = f.m.w.truth.index - before
+	})
+	return n
+}
+
+func TestEntriesOfTheChangelog(t *testing.T) {
+	playLives(t, false, func(w *world, a, _ *file) {
+		w.plan.notes = true
+		a.step(func() {
+			a.create("n2", false).close()
+			a.unlink("n2", false) // the first removal waits for the changelog more often
+			a.m.reserve()
+			w.Sleep(500 * seed.Ms)
+		})
+		var f *open
+		put := a.entries(func() {
+			f = a.nameless()
+			f.mustWrite(0)
+			f.setXattr(&wire.SetXattr{Name: "user.a"})
+			f.setXattr(&wire.SetXattr{Name: "user.b"})
+			a.link("n1", f.ino, false)
+			f.close()
+		})
+		a.step(func() { w.Sleep(500 * seed.Ms) })
+		handOver := a.entries(func() {
+			f = a.create("n2", false)
+			f.close()
+			a.m.move(a.at("n2"), a.at("n3"), 0, false)
+		})
+		if put != 2 || handOver != 2 || f.caps.Holds(inode.W) {
+			t.Errorf("a file without a name takes %d entries, and a renamed one %d; W is kept: %v", put, handOver, f.caps.Holds(inode.W))
+		}
+		const rounds = 10
+		replace := a.entries(func() {
+			for range rounds {
+				a.prepare("n2")
+				a.create("n2", true).close()
+				a.find("n3")
+				a.m.move(a.at("n2"), a.at("n3"), 0, true)
+			}
+		})
+		if replace > rounds*3/2 {
+			t.Errorf("%d replacements take %d entries", rounds, replace)
+		}
 	})
 }

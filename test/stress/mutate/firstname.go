@@ -11,4 +11,6 @@ var firstNameMutations = []aimed{
 		scenario("TestNamelessFileOfARemovedDirectory")},
 	{mutation{"nameless-crash-unnoticed", "a file is linked without the changes that a crash has lost", "client/save.go",
 		"n.dirty() || n.volatile()", "n.dirty()"}, named("./client", "TestNamelessAfterACrash")},
+	{mutation{"create-behind-rename-overtaken", "a change of a file overtakes its creation, which waits behind a rename",
+		"client/meta/queue.go", " || q.behindCreation(o) ||", " ||"}, named("./client/meta", "TestCreationFollowsRename")},
 }
