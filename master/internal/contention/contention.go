@@ -16,7 +16,7 @@ type Mode uint8
 // The modes.
 const (
 	Exclusive Mode = iota // at most one does, which may get W
-	Shared                // several do, side by side. None gets D, which each change would have to revoke
+	Shared                // several do, side by side. Each change would revoke D: see Record.HasTurn
 	Rotating              // several do, one at a time. For the owner of the time slice it is as if Exclusive
 )
 
@@ -127,6 +127,12 @@ func (r Record) Contended(session uint64, now int64) bool {
 // crowd a directory: each uses R for several calls.
 func (r Record) Crowded(session uint64, now int64) bool {
 	return now < r.crowded && r.Owner() != session
+}
+
+// HasTurn reports whether a session is the first that has looked at a Shared directory since its last change, and changes
+// do not overlap there. It follows Table.Looked.
+func (r Record) HasTurn(session uint64, now int64) bool {
+	return r.Mode(now) == Shared && !r.Crowded(session, now) && r.looker == session
 }
 
 // Outweighs reports whether the changes in a contended directory of so many names have cost as much, in revocations of

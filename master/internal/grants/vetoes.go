@@ -40,10 +40,16 @@ func (m *Manager) Contended(id uint64, dir inode.Ino) bool {
 	return m.dirs.Of(dir).Contended(id, m.host.Nanos())
 }
 
-// ContendedForLookup is Contended for a session's lookup. Many of those in a row end the contention.
+// ContendedForLookup is Contended for a session's lookup. Many of those in a row end the contention. Where mounts take
+// turns, the one whose turn it is gets D if it has R: the next change of another mount revokes both with one message.
 func (m *Manager) ContendedForLookup(id uint64, dir inode.Ino) bool {
 	now := m.host.Nanos()
-	return m.dirs.Looked(dir, id, now).Contended(id, now)
+	record := m.dirs.Looked(dir, id, now)
+	if record.HasTurn(id, now) && m.table.Held(dir, id)&inode.R != 0 {
+		a, _ := m.host.State().Attr(dir)
+		return !record.Outweighs(a.Size)
+	}
+	return record.Contended(id, now)
 }
 
 // claimable returns the part of claimed that a session may keep on a new connection. It has been granted that before,
