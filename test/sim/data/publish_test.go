@@ -4,15 +4,26 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
 
+// leased makes a file in the directory, with its first chunk.
+func (f *file) leased(name string, async bool) (made *open) {
+	var err error
+	req := &wire.Make{Parent: f.ino, Name: name, What: inode.File, Open: true, Lease: true}
+	f.m.calling(async, func() { _, made, err = f.make(req) })
+	f.m.w.must("create", err)
+	f.m.w.require(made.proto.Async.Making == async, "the creation is async, or is not")
+	return made
+}
+
 // nameless makes a file without a name in the directory, by an async operation.
 func (f *file) nameless() *open {
-	made := (&fileUser{mount: f.m}).nameless(f, true)
-	f.m.w.require(made != nil && made.proto.Async.Making, "the creation is async")
-	return made
+	f.lstat()
+	return f.leased("", true)
 }
 
 // A mount is cut off when it has sent a rename with its Commit. Both arrive after another mount has taken W from it.
@@ -111,7 +122,8 @@ func TestEntriesOfTheChangelog(t *testing.T) {
 		})
 		a.step(func() { w.Sleep(500 * seed.Ms) })
 		handOver := a.entries(func() {
-			f = a.create("n2", false)
+			f = a.leased("n2", false)
+			f.mustWrite(0)
 			f.close()
 			a.m.move(a.at("n2"), a.at("n3"), 0, false)
 		})
@@ -122,7 +134,9 @@ func TestEntriesOfTheChangelog(t *testing.T) {
 		replace := a.entries(func() {
 			for range rounds {
 				a.prepare("n2")
-				a.create("n2", true).close()
+				f = a.leased("n2", true)
+				f.mustWrite(0)
+				f.close()
 				a.find("n3")
 				a.m.move(a.at("n2"), a.at("n3"), 0, true)
 			}
@@ -130,5 +144,22 @@ func TestEntriesOfTheChangelog(t *testing.T) {
 		if replace > rounds*3/2 {
 			t.Errorf("%d replacements take %d entries", rounds, replace)
 		}
+	})
+}
+
+// The master accepts a Commit that the state then refuses, since it ends a lease of another version.
+func TestRenameAfterACommitThatFailsInTheLog(t *testing.T) {
+	playLives(t, false, func(w *world, a, _ *file) {
+		a.step(func() {
+			f := a.leased("n1", false)
+			defer f.close()
+			k := state.LeasesIn(w.truth.st, f.ino)[0]
+			commit := &wire.Commit{Files: []wire.CommitFile{{Ino: f.ino, Ended: []wire.LeaseEnd{{Chunk: k.ID, Version: k.Version + 1}}}}}
+			a.m.start(commit, &wire.CommitReply{}, nil)
+			rename := &wire.Rename{Parent: a.ino, Name: "n1", NewParent: a.ino, NewName: "n2", Moved: f.ino, After: commit.Seq}
+			if err := a.m.do(rename, &wire.RenameReply{}, nil); status.CodeOf(err) != status.Again {
+				w.Failf("the rename: %v", err)
+			}
+		})
 	})
 }

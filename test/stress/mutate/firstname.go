@@ -4,6 +4,8 @@ package main
 var firstNameMutations = []aimed{
 	{mutation{"name-after-refused-commit", "a rename is logged although its Commit is refused", "master/aftercommit.go",
 		"		c.op = func() (state.Op, error) { return nil, errNotCommitted }\n", ""}, scenario("TestRenameAfterARefusedCommit")},
+	{mutation{"name-after-failing-commit", "a rename is logged behind a Commit that the state refuses", "master/aftercommit.go",
+		" !l.applies(c.s, entry),", ""}, scenario("TestRenameAfterACommitThatFailsInTheLog")},
 	{mutation{"nameless-link-overtakes", "the first link of a file does not wait for its attributes", "internal/mount/nameproto/publish.go",
 		" || n.nameless && (n.Async.Any() || n.undelivered())", ""}, scenario("TestLinkAfterARefusedAttribute")},
 	{mutation{"nameless-directory-removed", "a revocation of a directory overtakes the creation of a file without a name",
