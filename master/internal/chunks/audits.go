@@ -177,6 +177,8 @@ func (a *Audits) decide(id chunk.ID, d *doubt) {
 	now, valid := a.host.Now(), a.replicas.Valid(id)
 	peer := slices.ContainsFunc(others, func(s chunk.Server) bool { return slices.Contains(valid, s) }) // else they may be stale
 	switch {
+	case !exists && a.rollback.disposable(id):
+		// The copy is about to be deleted. A mount may still have its location, and nothing is left to compare it with.
 	case !exists || c.Reserved:
 		d.trust()
 	case c.Part:

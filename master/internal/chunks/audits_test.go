@@ -52,6 +52,27 @@ func (c *cluster) wantSetBack(want int) {
 	}
 }
 
+// A disk that was set back has an early state of a chunk that has been coded or freed since.
+func TestDoubtedCopyOfAFreedChunkIsNotRead(t *testing.T) {
+	c := newCluster(t, 1).healing()
+	s := c.server(1)
+	ino, loc := c.store()
+	early := *s.copies[loc.Chunk]
+	c.truncate(ino, 0)
+	c.pass(time.Second)
+	s.die()
+	early.doubted, s.copies[loc.Chunk] = true, &early
+	_, err := s.register()
+	c.must(err)
+	if s.audit(1); !early.doubted {
+		t.Error("the copy is trusted")
+	}
+	c.must(s.report())
+	if c.pass(time.Hour); s.copies[loc.Chunk] != nil {
+		t.Error("the copy stays")
+	}
+}
+
 // TestDiskBehindItsStamp: a later leader knows it, too, and the only copy is not taken for current.
 func TestDiskBehindItsStamp(t *testing.T) {
 	c := newCluster(t, 1).healing()
