@@ -131,16 +131,19 @@ func (l *Leases) unshareBare(c Change, at position) error {
 // last writes are, and nowhere else. There are none under a lease that is unused: see Repeated.
 //
 // A raise that has failed is repeated first. Otherwise the writer could not end its lease (MayEnd), and recovery would
-// cut off what it has not synced.
+// cut off what it has not synced. While the whole set is away that is left to the writer, which may have all bytes.
 func (l *Leases) renewable(c Change, id chunk.ID, last *wire.WriteSet) error {
-	known := len(l.replicas.plan.LeaseSet(id)) > 0
-	if err := l.versions.busy(id); err != nil || known && !l.versions.ahead(id) {
+	set := l.replicas.plan.LeaseSet(id)
+	known := len(set) > 0
+	connected := func(id chunk.Server) bool { s := l.servers.byID[id]; return s != nil && s.connected() }
+	repeats := l.versions.ahead(id) && slices.ContainsFunc(set, connected)
+	if err := l.versions.busy(id); err != nil || known && !repeats {
 		return err
 	}
 	k, _ := l.host.State().Chunk(id)
 	placeable := l.versions.isUnused(&k) && (k.Fresh || len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino))
 	if known || placeable || !l.servers.absentees().mayHold(&k) || !l.awaitSet(c, &k, last) {
-		l.versions.raise(&wire.LeaseFail{Chunk: id, Last: last, Durable: l.versions.tried[id].durable}, func(err error) {
+		l.raise(k.Lease, &wire.LeaseFail{Chunk: id, Last: last, Durable: l.versions.tried[id].durable}, func(err error) {
 			if now, _ := l.host.State().Chunk(id); now.Lease != k.Lease {
 				err = nil // it has ended meanwhile: c gets another
 			}
@@ -284,11 +287,8 @@ func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func(
 		l.log.Warn("a mount reports failed copies", "chunk", m.Chunk, "inode", m.Ino, "session", session,
 			"failed", m.Failed, "set", l.replicas.plan.LeaseSet(m.Chunk))
 	}
-	l.versions.raise(m, func(err error) {
-		k, ok := l.host.State().Chunk(m.Chunk)
-		if ok && k.Lease == session && m.Durable && status.CodeOf(err) == status.IO { // the writer gives up
-			l.recovery.start(m.Chunk).Written = true
-		}
+	l.raise(session, m, func(err error) {
+		k, _ := l.host.State().Chunk(m.Chunk)
 		if err == nil && mount.Rule != nil && (k.Lease != session || l.recovery.Has(m.Chunk)) {
 			err = status.Errorf(status.NoLease, "chunk %v", m.Chunk) // its tokens were voided meanwhile
 		}
@@ -298,6 +298,16 @@ func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func(
 		}
 		set := l.servers.members(mount.Conn, l.replicas.plan.LeaseSet(m.Chunk))
 		done([]wire.ChunkLoc{l.location(&mount, k.Ino, &k.ChunkSlot, set)}, nil)
+	})
+}
+
+// raise is versions.raise for a writer, which gives up if no copy is left. Its synced bytes must then count as lost.
+func (l *Leases) raise(session uint64, m *wire.LeaseFail, done func(error)) {
+	l.versions.raise(m, func(err error) {
+		if k, ok := l.host.State().Chunk(m.Chunk); ok && k.Lease == session && m.Durable && status.CodeOf(err) == status.IO {
+			l.recovery.start(m.Chunk).Written = true
+		}
+		done(err)
 	})
 }
 

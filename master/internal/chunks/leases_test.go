@@ -145,7 +145,10 @@ func TestRenewalAfterAFailedRaise(t *testing.T) {
 	c.server(2).die()
 	_, err := c.fail(ino, loc)
 	wantCode(t, "without chunkservers", err, status.NoServers)
-	wantCode(t, "a lease without chunkservers", c.prepare(ino).err, status.NoServers)
+	tried := c.Leases.versions.tried[loc.Chunk]
+	if c.must(c.prepare(ino).err); c.Leases.versions.tried[loc.Chunk] != tried {
+		t.Error("a lease without chunkservers has used up a version")
+	}
 
 	c.server(1).join()
 	c.server(2).join()
@@ -153,6 +156,26 @@ func TestRenewalAfterAFailedRaise(t *testing.T) {
 	locs := c.Leases.Granted(session, Mount{}, ino, 0, 1, nil)
 	if len(locs) != 1 || len(locs[0].Replicas) != 2 || !c.Leases.MayEnd(session, []wire.LeaseEnd{{Chunk: loc.Chunk}}) {
 		t.Errorf("renewed as %+v; in recovery: %t", locs, c.Recovery.Has(loc.Chunk))
+	}
+}
+
+// The chunkservers come back without the bytes that the writer has synced. The chunk must not become a hole.
+func TestRenewalFindsSyncedBytesLost(t *testing.T) {
+	c := newCluster(t, 1)
+	ino, loc := c.create()
+	c.write(loc)
+	c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5}}})
+	s := c.server(1)
+	s.die()
+	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Durable: true}
+	_, err := await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, Mount{}, m, done) })
+	wantCode(t, "without chunkservers", err, status.NoServers)
+	clear(s.copies)
+	s.join()
+	wantCode(t, "without copies", c.prepare(ino).err, status.IO)
+	c.pass(time.Second)
+	if k, ok := c.host.State().Chunk(loc.Chunk); !ok || k.Lease != 0 {
+		t.Errorf("the chunk is %+v; it exists: %t", k, ok)
 	}
 }
 
