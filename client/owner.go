@@ -225,6 +225,7 @@ func (n nodeOwner) Refused(req wire.Message, err error) {
 		c.async.disown()
 	}
 	if n.xattrs.clear(); n.data == nil {
+		n.first = nil // the refusal has taken R, and nothing else drops the location
 		n.keepFailure(err, lossFailsSync)
 	}
 	n.pin()

@@ -33,12 +33,12 @@ type Inode struct {
 	attr  *inode.Attr
 	known *bool
 	life  *lifecycle.Inode
-	data  *writeback.File // nil: the file was neither read nor written
+	data  *writeback.File // nil before the first read or write, and after Detach
 	alone [1]*Inode       // the Inode itself, for calls that take a list
 
 	cached  cached
 	hold    hold
-	split   *split // nil: there has been no append
+	split   *split // nil before the first append, and after Detach
 	answers uint32 // counts the revocations that have ended
 	demands uint32 // calls in progress that need an unshared W
 	share   *share // nil: W has never been shared
