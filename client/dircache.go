@@ -15,6 +15,7 @@ type dirState struct {
 	kernel kernelNames
 
 	parent inode.Ino // known under R; 0: it is not
+	lost   int64     // monotonic: when D was last revoked; 0: never
 	passed int64     // monotonic: when a listing last ended that had the attributes of its entries; 0: never
 	ahead  uint64    // the cookie after the last page that the prefetcher has listed
 

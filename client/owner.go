@@ -117,6 +117,7 @@ func (n nodeOwner) Revoking(it *fileproto.Revocation) {
 		n.dir.names.Revoke(it.Names...)
 	case it.Gone&inode.D != 0:
 		n.voidNames((*dircache.Dir).Suspend)
+		n.dir.lost = n.c.now()
 	}
 }
 

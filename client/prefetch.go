@@ -103,7 +103,8 @@ func (p *prefetcher) miss(n *node, l prefetch.Lookup) {
 	}
 	size := int(n.attr.Size)
 	fills := l.Ino == 0 && n.can(inode.W) && n.dir.names.Shared() // the master sends names, and creates need no attributes
-	if fills || int64(size) > p.c.table.limit.Load()/listedPart {
+	contended := !n.can(inode.W) && n.dir.lost != 0 && p.c.now() < n.dir.lost+inode.ContendedFor // a page would bring no D
+	if fills || contended || int64(size) > p.c.table.limit.Load()/listedPart {
 		size = 0
 	} else if !n.known {
 		size = prefetch.PageSize + 1 // it may be large
