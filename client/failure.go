@@ -119,8 +119,11 @@ func (n *node) firstNameFailure(ctx context.Context) error {
 	if !lost {
 		return nil
 	}
-	if file, err := n.c.GetAttr(ctx, n.ino); err == nil && file.Attr.Nlink > 0 {
+	switch file, err := n.c.GetAttr(ctx, n.ino); {
+	case err == nil && file.Attr.Nlink > 0:
 		return nil
+	case err != nil && ctx.Err() != nil:
+		return err
 	}
 	return ErrWritesLost
 }

@@ -7,7 +7,7 @@ import "github.com/varvefs/varve/inode"
 // waits for all of them, and fails if one was lost.
 
 // Nameless reports whether the inode is a file that has never had a name, and is not about to get one.
-func (n *Inode) Nameless() bool { return n.nameless && n.linking.Load() == 0 }
+func (n *Inode) Nameless() bool { return n.nameless && n.linking.Load() == 0 && n.Life().Orphaned() }
 
 // bornNameless follows the creation of a file without a name, which the master holds for this mount.
 func (n *Inode) bornNameless(a *inode.Attr) {

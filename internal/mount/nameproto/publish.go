@@ -60,7 +60,7 @@ func (n *Inode) syncPublished(ctx context.Context) error {
 
 // unpublishable reports whether a new name of the file has to wait for something. Its first name waits for all changes.
 func (n *Inode) unpublishable() bool {
-	return n.owner.Dirty() || n.nameless && (n.Async.Any() || n.undelivered())
+	return n.owner.Dirty() || (n.nameless || n.Life().Orphaned()) && (n.Async.Any() || n.undelivered())
 }
 
 // publication is the inode to which a rename or link is about to give a new name. No method is called with its lock.

@@ -82,7 +82,9 @@ func (s *Set) MadeBehind(req *wire.Make) bool {
 	if req.Time == 0 {
 		return s.Behind(req.Parent)
 	}
-	s.disturb(move{0, req.Parent})
+	if req.Name != "" { // no snapshot has a file without a name
+		s.disturb(move{0, req.Parent})
+	}
 	return false
 }
 
