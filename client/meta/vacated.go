@@ -26,6 +26,7 @@ func (q *Queue[C]) followsRename(o *Op) bool {
 // follow precedes the departure of a creation that followsRename.
 func (q *Queue[C]) follow(o *Op) {
 	o.Slow, q.following[o.Made] = true, true
+	o.deferred = true // later changes of its directory may pass it at the master
 	for _, i := range o.Inodes {
 		q.unsettled[i]++
 	}
