@@ -102,7 +102,7 @@ func (p *prefetcher) miss(n *node, l prefetch.Lookup) {
 		return
 	}
 	size := int(n.attr.Size)
-	fills := l.Ino == 0 && n.can(inode.W) && n.dir.names.Shared() // the master sends names, and creates need no attributes
+	fills := l.Ino == 0 && n.can(inode.W) && n.dir.names.Shared()                                // the master sends names, and creates need no attributes
 	contended := !n.can(inode.W) && n.dir.lost != 0 && p.c.now() < n.dir.lost+inode.ContendedFor // a page would bring no D
 	if fills || contended || int64(size) > p.c.table.limit.Load()/listedPart {
 		size = 0
