@@ -379,9 +379,11 @@ func (c *Converter) begin(
 }
 
 // unchanged reports whether a conversion may go on. A clone that is being made has the copies that it would replace.
+// The origin names the chunk's file, to which a restore would give what another one writes there.
 func (c *Converter) unchanged(job *conversion, was *state.ChunkInfo) bool {
 	is, ok := c.host.State().Chunk(was.ID)
 	return ok && !job.abandoned && is.Lease == 0 && is.Version == was.Version && is.Policy() == was.Policy() &&
+		is.Ino == was.Ino && is.Index == was.Index &&
 		!c.recovery.Has(is.ID) && !c.clones.cloning(is.ID) && (!job.first || c.finder.coding.Lacking() == nil)
 }
 
