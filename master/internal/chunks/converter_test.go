@@ -213,6 +213,22 @@ func TestConversionOfARemovedFileLeavesNothing(t *testing.T) {
 	}
 }
 
+// The parts would name the first file as their origin, and a restore would give it what the clone writes later.
+func TestConversionOfAChunkThatPassesToAClone(t *testing.T) {
+	c := codingCluster(t, 7, "", "ec(4,2)")
+	ino := c.written(fileSize)
+	c.hold(wire.KindRecode)
+	c.pass(stripeDelay + time.Second)
+	clone := c.share(ino)
+	c.truncate(ino, 0)
+	c.release()
+	if c.host.Run(); len(c.recodes) != 1 || c.first(clone).Stripe != nil {
+		t.Fatalf("after %d orders the clone has %+v", len(c.recodes), c.first(clone))
+	}
+	c.pass(4 * stripeDelay)
+	c.wantStripe(clone, ec42)
+}
+
 func TestFailingConversionsBackOff(t *testing.T) {
 	c := codingCluster(t, 6, "", "ec(4,2)")
 	c.recode = func(_ *wire.Recode, r *wire.RecodeReply) { r.Code = uint16(status.IO) }
