@@ -82,9 +82,7 @@ func (s *Set) MadeBehind(req *wire.Make) bool {
 	if req.Time == 0 {
 		return s.Behind(req.Parent)
 	}
-	if req.Name != "" { // no snapshot has a file without a name
-		s.disturb(move{0, req.Parent})
-	}
+	s.disturb(move{0, req.Parent})
 	return false
 }
 
