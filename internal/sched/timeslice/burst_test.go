@@ -47,7 +47,8 @@ func TestBurstsEndWithThePauses(t *testing.T) {
 	if b.EndedEarly(true); b.Complete(100) {
 		t.Error("two have not")
 	}
-	if b.Ended(1000, false); !b.slice(100) || !b.slice(100) {
+	b.Ended(1000, false)
+	if first, second := b.slice(100), b.slice(100); !first || !second {
 		t.Error("a busy slice has not started the count anew")
 	}
 }
