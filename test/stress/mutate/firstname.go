@@ -7,7 +7,7 @@ var firstNameMutations = []aimed{
 	{mutation{"name-after-failing-commit", "a rename is logged behind a Commit that the state refuses", "master/aftercommit.go",
 		" !l.applies(c.s, entry),", ""}, scenario("TestRenameAfterACommitThatFailsInTheLog")},
 	{mutation{"nameless-link-overtakes", "the first link of a file does not wait for its attributes", "internal/mount/nameproto/publish.go",
-		" || n.nameless && (n.Async.Any() || n.undelivered())", ""}, scenario("TestLinkAfterARefusedAttribute")},
+		" || (n.nameless || n.Life().Orphaned()) && (n.Async.Any() || n.undelivered())", ""}, scenario("TestLinkAfterARefusedAttribute")},
 	{mutation{"nameless-directory-removed", "a revocation of a directory overtakes the creation of a file without a name",
 		"internal/mount/revoke/revoke.go", "return !v.Caps.Used(it.Gone) && !async", "return !v.Caps.Used(it.Gone&^inode.R) && !async"},
 		scenario("TestNamelessFileOfARemovedDirectory")},
