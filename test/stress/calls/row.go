@@ -64,8 +64,8 @@ const (
 	Durable // the written bytes are synced when the call returns
 	Quota   // the file must be below a directory with a quota of QuotaLength
 	ByFcntl // the descriptor's flags were changed by fcntl after open
-	// BadBuffer marks a write from memory that cannot be read. On ext4 of Linux 6.18 it can extend the file, or make a
-	// later direct read fail.
+	// BadBuffer marks a write from memory that cannot be read. On ext4 since Linux 6.18 it can extend the file, or make
+	// a later direct read fail.
 	BadBuffer
 	mapsShared
 	placedByFlag // RWF_APPEND or RWF_NOAPPEND overrides O_APPEND; FUSE does not pass these flags on

@@ -17,7 +17,8 @@ func TestLocalFileSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	rows := calls.All().Without(calls.Direct) // ext4 needs O_DIRECT aligned, and its cache is not coherent with it
+	// ext4 needs O_DIRECT aligned, and its cache is not coherent with it. A write from a bad buffer can extend its files.
+	rows := calls.All().Without(calls.Direct | calls.BadBuffer)
 	undecided := 0
 	for seed := range seeds.Of(t, 20) {
 		mix := Mix{Truncations: seed%2 == 0, Names: true, Parallel: seed%3 == 0, Rights: []calls.Effect{calls.Permit, calls.Own, "", "", ""}[seed%5]}
