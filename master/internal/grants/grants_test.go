@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -73,6 +74,26 @@ func TestVetoes(t *testing.T) {
 		tc.do(f)
 		if got := f.m.Grant(a, f.file, rw); got != tc.want {
 			t.Errorf("%s: granted %v, want %v", name, got, tc.want)
+		}
+	}
+}
+
+// A mount answers a revocation of W on a directory only after its async operations. One without W may have old ones that
+// wait for the change which revokes.
+func TestOnlyAWriterIsAskedForW(t *testing.T) {
+	for _, held := range []inode.Rights{inode.D, caps.All} {
+		f := newFixture(t)
+		f.m.Grant(a, inode.Root, held)
+		f.m.Revoke(nil, a, inode.Root, 0)
+		f.m.Send(func(id uint64, list []*caps.Revocation) bool {
+			if asked := list[0].Keep&inode.W == 0; asked != (held&inode.W != 0) {
+				t.Errorf("a holder of %v may keep %v", held, list[0].Keep)
+			}
+			f.m.Answered(id, list, nil)
+			return true
+		})
+		if left := f.m.Held(inode.Root, a); left != 0 {
+			t.Errorf("of %v it still holds %v", held, left)
 		}
 	}
 }

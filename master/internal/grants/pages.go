@@ -15,6 +15,11 @@ func (m *Manager) isFile(ino inode.Ino) bool {
 	return a.Kind == inode.File
 }
 
+func (m *Manager) isDir(ino inode.Ino) bool {
+	a, _, _ := m.host.State().Permissions(ino)
+	return a.Kind == inode.Dir
+}
+
 // RevokeAttrs is RevokeOthers of R and W for a change that leaves the bytes alone. knows reports whether the release of
 // a mount knows D on files.
 func (m *Manager) RevokeAttrs(w *wait.Group, but uint64, ino inode.Ino, knows func(id uint64) bool) {

@@ -53,6 +53,11 @@ func (m *Manager) Revoke(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rig
 	if keep&inode.R != 0 && m.isFile(ino) {
 		keep |= inode.D // it keeps its pages, also if another revocation leaves it D for them meanwhile
 	}
+	// A mount that is asked for W on a directory first waits for its async operations there. Those that it has left from
+	// before an expiry have no precedence, and may themselves be waiting for this revocation.
+	if !m.writes(id, ino) && m.isDir(ino) {
+		keep |= inode.W
+	}
 	delete(s.spared, ino)
 	if s.Gone() {
 		m.Seize(id, ino, keep)
