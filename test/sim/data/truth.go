@@ -360,6 +360,9 @@ func (t *truth) regained(m *mount, a *inode.Attr) {
 		t.w.Failf("%s has regained W on file %d with size %d, and would cut it from %d", m.host, a.Ino, a.Size, logged)
 	}
 	for _, c := range f.open {
+		if c.by == m && !c.lost && c.passed { // as in wrote
+			continue
+		}
 		c.passed = c.passed || c.by != m
 		if c.by == m && c.remnant { // it may come once more, over whatever was seen meanwhile
 			f.open = append(f.open, &change{by: m, off: c.off, old: slices.Clone(c.whole), new: slices.Clone(c.whole), size: c.size, lost: true, given: true})
