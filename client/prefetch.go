@@ -102,12 +102,17 @@ func (p *prefetcher) miss(n *node, l prefetch.Lookup) {
 		return
 	}
 	size := int(n.attr.Size)
-	fills := l.Ino == 0 && n.can(inode.W) && n.dir.names.Shared()                                // the master sends names, and creates need no attributes
-	contended := !n.can(inode.W) && n.dir.lost != 0 && p.c.now() < n.dir.lost+inode.ContendedFor // a page would bring no D
-	if fills || contended || int64(size) > p.c.table.limit.Load()/listedPart {
+	// A mount that fills a shared directory gets names from the master, and its creates need no attributes.
+	fills := l.Ino == 0 && n.can(inode.W) && n.dir.names.Shared()
+	// Where mounts take turns, the few lookups of one turn must not fetch a small directory.
+	turns := !n.can(inode.W) && n.dir.lost != 0 && p.c.now() < n.dir.lost+inode.ContendedFor
+	switch {
+	case fills || int64(size) > p.c.table.limit.Load()/listedPart:
 		size = 0
-	} else if !n.known {
-		size = prefetch.PageSize + 1 // it may be large
+	case !n.known: // it may be large
+		size = prefetch.PageSize + 1
+	case turns:
+		size = max(size, prefetch.PageSize+1)
 	}
 	p.decide(func(now int64) prefetch.Batch { return p.policy.Miss(now, l, size) })
 }
