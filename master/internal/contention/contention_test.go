@@ -41,6 +41,38 @@ func TestModes(t *testing.T) {
 	}
 }
 
+// Each hand-over takes twice as long as the slice before it, as if every change had to revoke from all other sessions.
+func TestManySessionsHaveShortRounds(t *testing.T) {
+	const sessions = 16
+	var table Table
+	now := int64(ms)
+	for i := range uint64(1 + busyAfter*sessions) {
+		now += 5 * ms
+		table.Changed(7, 1+i%sessions, true, now)
+	}
+	var began, took int64
+	for slice := range 3 * sessions {
+		if slice%sessions == 0 {
+			began = now
+		}
+		for id := range uint64(sessions) {
+			table.Await(7, 1+id, Delays{}, now)
+		}
+		record, from := table.Of(7), now
+		if record.Mode(now) != Rotating {
+			t.Fatalf("slice %d: mode %d", slice, record.Mode(now))
+		}
+		for ; now < record.rotation.slice.End(); now += ms / 10 {
+			table.Changed(7, record.Owner(), false, now)
+		}
+		now += 2 * (now - from)
+		took = now - began
+	}
+	if took > roundMost*11/10 {
+		t.Errorf("a round takes %d ms", took/ms)
+	}
+}
+
 func TestTableIsBounded(t *testing.T) {
 	var table Table
 	for dir := range inode.Ino(2*maxRecords + 1) {

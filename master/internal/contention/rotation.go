@@ -15,7 +15,9 @@ import (
 
 const (
 	busyAfter   = 4   // changes, from which on a session waits for slices
-	membersMost = 8   // sessions; more of them share enough syncs side by side
+	membersMost = 32  // sessions; more of them share enough syncs side by side
+	paceLeast   = 32  // changes that measure the pace
+	roundMost   = 2e9 // in which all sessions have their slices
 	preference  = 50  // the faster mode lasts so many times what it has cost to try the slower one
 	gatherTime  = 5e6 // for which a mount holds async changes back
 )
@@ -33,7 +35,8 @@ type rotation struct {
 	owner   uint64 // 0: none
 	passed  int64  // when it became that
 	slice   timeslice.Slice
-	used    bool // the owner has changed a name
+	cut     int64 // from the length of a slice, so that a round fits into roundMost
+	used    bool  // the owner has changed a name
 	waiting []uint64
 }
 
@@ -59,7 +62,7 @@ func (r *rotation) changed(session uint64, now int64, paused bool) {
 			r.used = true
 			r.slice.Use(now)
 		}
-	case r.total == busyAfter*membersMost:
+	case r.pace == 0 && r.total >= max(paceLeast, busyAfter*int64(len(r.changes))):
 		r.pace, r.ends = (now-r.since)/r.total, now+preference*(now-r.since)
 	}
 }
@@ -68,7 +71,15 @@ func (r *rotation) changed(session uint64, now int64, paused bool) {
 func (r *rotation) handOver() int64 { return r.pace * int64(len(r.changes)) }
 
 func (r *rotation) beginSlice(now int64) {
-	r.slice = timeslice.Begin(now, r.handOver(), r.handOver()+gatherTime)
+	r.slice = timeslice.Begin(now, r.handOver(), r.handOver()+gatherTime).Extended(-r.cut)
+}
+
+// fitRound scales the next slice by how long the last one has taken with its hand-over. That can take far longer than the
+// slice, since it waits for the async operations, and each of those may revoke capabilities from all other sessions.
+func (r *rotation) fitRound(took int64) {
+	full := timeslice.Length(r.handOver())
+	fitting := (full - r.cut) * (roundMost / int64(len(r.changes))) / max(took, 1)
+	r.cut = max(0, full-max(fitting, timeslice.Length(0)))
 }
 
 // pass gives the next slice to the session that has waited longest, or makes the directory Shared.
@@ -78,6 +89,9 @@ func (r *rotation) pass(now int64) {
 	if unused || behind || now >= r.ends || len(r.changes) == 1 {
 		r.share(now + preference*max(-r.saved, 0))
 		return
+	}
+	if r.owner != 0 {
+		r.fitRound(now - r.passed)
 	}
 	r.owner, r.waiting, r.passed, r.used = r.waiting[0], r.waiting[1:], now, false
 	r.beginSlice(now)
