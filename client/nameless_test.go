@@ -111,3 +111,17 @@ func TestRefusedCreationFailsTheLink(t *testing.T) {
 	}
 	noError(t, f.Close())
 }
+
+// Programs fall back to another directory if the open fails, so it must not succeed where the master will refuse.
+func TestNamelessInAMirrorWaitsForTheMaster(t *testing.T) {
+	l := namelessLineage(t, startLongLeased(t, 1), false)
+	root := l.table.get(l.Root())
+	defer root.unpin()
+	root.mu.Lock()
+	root.attr.Flags |= inode.MirrorRoot
+	root.mu.Unlock()
+	early := l.met.early.Get()
+	if noError(t, makeNameless(t, l.Client).Close()); l.met.early.Get() != early {
+		t.Error("the creation is async")
+	}
+}

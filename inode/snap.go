@@ -39,3 +39,6 @@ func (i Ino) ReadOnly() bool { return i&snapBits == snapBits }
 // SnapRoot is the flag of a directory that has snapshots or a schedule, and cannot be removed. In a snapshot it marks
 // the directory that this was taken of.
 const SnapRoot uint8 = 1 << 5
+
+// MirrorRoot is the flag of the directory that shows a mirror. Masters of 0.6.0 and earlier do not set it.
+const MirrorRoot uint8 = 1 << 4

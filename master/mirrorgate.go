@@ -94,11 +94,11 @@ func showMirror(st *state.State, a *inode.Attr) {
 	}
 	shown, ok := st.Attr(dir)
 	if !ok {
-		a.Size, a.Nlink = 0, 2
+		a.Size, a.Nlink, a.Flags = 0, 2, a.Flags|inode.MirrorRoot
 		return
 	}
 	shown.Ino, shown.Gen, shown.Goal, shown.Class, shown.Trash = a.Ino, a.Gen, a.Goal, a.Class, a.Trash
-	shown.Flags |= a.Flags & inode.HasQuota
+	shown.Flags |= a.Flags&inode.HasQuota | inode.MirrorRoot
 	*a = shown
 }
 

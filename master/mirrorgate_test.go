@@ -138,3 +138,13 @@ func TestNoReceiptWithoutSpace(t *testing.T) {
 		t.Error("records are taken")
 	})
 }
+
+// By this flag a mount leaves the creation of a file without a name to the master, which refuses it.
+func TestRootOfAMirrorIsMarked(t *testing.T) {
+	x := newTwoSides(t, nil)
+	x.mirrorOwn(t)
+	if own, other := x.keyed.getattr(x.own.dir).Attr, x.keyed.getattr(x.secret.dir).Attr; own.Flags&^other.Flags&inode.MirrorRoot == 0 {
+		t.Errorf("the mirror has the flags %#x, and another directory %#x", own.Flags, other.Flags)
+	}
+	x.keyed.fails(&wire.Make{Parent: x.own.dir, What: inode.File, Open: true}, status.ReadOnly)
+}

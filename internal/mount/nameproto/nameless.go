@@ -1,6 +1,9 @@
 package nameproto
 
-import "github.com/varvefs/varve/inode"
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
 
 // No other mount can find a file that has never had a name (O_TMPFILE), and no crash of the host leaves anything of it. So
 // its creation and its attributes are async operations without W on a directory, and without an intent log. Its first link
@@ -22,7 +25,8 @@ func (n *Inode) allowsNameless() bool {
 	if n.Async.Making || n.Async.Setting() { // the creation may overtake those
 		return false
 	}
-	return n.current(inode.R) && n.isDir() && n.Life().Linked() && !n.guarded() && n.Attr().Flags&inode.HasQuota == 0
+	refusable := n.guarded() || n.Attr().Flags&(inode.HasQuota|inode.MirrorRoot) != 0 || !n.m.Host.Features().Has(wire.Release7)
+	return n.current(inode.R) && n.isDir() && n.Life().Linked() && !refusable
 }
 
 // ExpectLink follows an async change of attributes. Programs set those of a Nameless file when they have written it, so
