@@ -191,7 +191,7 @@ func TestMoveOutDrainsWriters(t *testing.T) {
 			guest.set(func() {
 				guest.open[file], guest.open[read] = true, true
 				guest.before = func(item wire.RecallItem) {
-					if req := queue[item.Ino]; req != nil && item.Keep != 0 {
+					if req := queue[item.Ino]; req != nil && item.Keep&inode.R != 0 {
 						if err := guest.call(req, nil); err != nil {
 							t.Errorf("%T: %v", req, err)
 						}

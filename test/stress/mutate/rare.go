@@ -41,6 +41,8 @@ var rareMutations = []aimed{
 	{mutation{"rare-asked-for-absent-w", "a mount's old async operations and another's change wait for each other",
 		"master/internal/grants/revoke.go", "!m.writes(id, ino) && m.isDir(ino)", "false"},
 		named("./master/internal/grants", "TestOnlyAWriterIsAskedForW")},
+	{mutation{"rare-grant-to-old-connection", "a parked request of a replaced connection leaves a record that confirms an old cache",
+		"master/gate.go", "q.checkConn(), ", ""}, named("./master", "TestParkedRequestEndsWithItsConnection")},
 	{mutation{"rare-doubted-set", "the verdict on a writer's only copy waits for the writer",
 		"master/internal/chunks/audits.go", "{ return !slices.Contains(set, s) }", "{ return false }"},
 		named(chunksPackage, "TestDoubtedCopyIsAllTheSetOfItsLease")},
