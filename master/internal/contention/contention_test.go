@@ -46,7 +46,7 @@ func TestManySessionsHaveShortRounds(t *testing.T) {
 	const sessions = 16
 	var table Table
 	now := int64(ms)
-	for i := range uint64(1 + busyAfter*sessions) {
+	for i := range uint64((1 + busyAfter) * sessions) {
 		now += 5 * ms
 		table.Changed(7, 1+i%sessions, true, now)
 	}

@@ -119,7 +119,7 @@ func TestSlicesOverADelayedLink(t *testing.T) {
 }
 
 func TestManyMountsWorkSideBySide(t *testing.T) {
-	x := newBusyDir(t, 9, 0)
+	x := newBusyDir(t, 33, 0)
 	x.run(2 * time.Second)
 	if slices.ContainsFunc(x.makers, func(k *maker) bool { return k.longest > 0 }) {
 		t.Error("a mount has waited")
