@@ -179,6 +179,24 @@ func TestRenewalFindsSyncedBytesLost(t *testing.T) {
 	}
 }
 
+// The only chunkserver with a copy, as of a clone, has gone before the lease is applied. Its set is empty then.
+func TestLeaseWhoseOnlyCopyHasJustGone(t *testing.T) {
+	c := newCluster(t, 1)
+	ino, _ := c.store()
+	c.server(1).die()
+	c.addServer().join()
+	c.pass(absenceTime)
+	c.host.Apply(&state.Lease{Ino: ino, Count: 1})
+	if r := c.prepare(ino); !r.waiting() {
+		wantCode(t, "while it is away", r.err, status.NoServers)
+	}
+	c.server(1).join()
+	c.must(c.prepare(ino).err)
+	if locs := c.Leases.Granted(session, Mount{}, ino, 0, 1, nil); len(locs) != 1 {
+		t.Errorf("granted as %+v", locs)
+	}
+}
+
 // A writer that has all bytes of a fresh chunk needs no chunkserver that has not come to the new leader.
 func TestRefillAfterTakeover(t *testing.T) {
 	c := newCluster(t, 3)

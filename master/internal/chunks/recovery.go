@@ -173,12 +173,9 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 	f := &reconcile.Facts{
 		Now: r.nanos(), Epoch: r.host.Epoch(), Chunk: info, Size: file.Size, Mtime: file.Mtime,
 		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id].version,
-		Missing: away.mayHold(&info) || lacking > 0, Away: away.count(&info) + r.disks.unsettledAmongReady(),
+		Missing: away.mayHold(&info) || lacking > 0 || r.replicas.onlyAway(&info), Away: away.count(&info) + r.disks.unsettledAmongReady(),
 		Reassigns: r.host.MastersHave(wire.Reassignment), SetLost: r.replicas.plan.Healing().SetLost(id),
 		OlderAway: info.Min < info.Version && (r.servers.Missing() || r.disks.Away() > 0), Witnesses: r.witnesses(id),
-	}
-	if !info.Fresh && info.Min < info.Version && len(f.Up) == 0 && r.servers.Missing() {
-		f.Missing = true // one that was absent for the whole lease may have the copy from before it
 	}
 	slices.Sort(f.Up)
 	return f, true

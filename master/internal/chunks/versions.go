@@ -141,7 +141,7 @@ func (v *versions) conclude(r *reconcile.Raise, answers acks, done func(error)) 
 	if diskAway && len(reconcile.Good(answers)) == 0 {
 		answers = doubtNoChunk(v.disks, answers)
 	}
-	outcome, set, err := r.Judge(&info, v.servers.absentees().mayHold(&info) || diskAway, answers)
+	outcome, set, err := r.Judge(&info, v.servers.absentees().mayHold(&info) || diskAway || v.replicas.onlyAway(&info), answers)
 	record := v.replicas.plan.LeaseFail
 	switch {
 	case err != nil:

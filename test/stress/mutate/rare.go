@@ -43,6 +43,8 @@ var rareMutations = []aimed{
 		named("./master/internal/grants", "TestOnlyAWriterIsAskedForW")},
 	{mutation{"rare-grant-to-old-connection", "a parked request of a replaced connection leaves a record that confirms an old cache",
 		"master/gate.go", "q.checkConn(), ", ""}, named("./master", "TestParkedRequestEndsWithItsConnection")},
+	{mutation{"rare-only-copy-away", "a lease fails for good though the only copy is on a chunkserver that has just gone",
+		"master/internal/chunks/versions.go", " || v.replicas.onlyAway(&info)", ""}, named(chunksPackage, "TestLeaseWhoseOnlyCopyHasJustGone")},
 	{mutation{"rare-doubted-set", "the verdict on a writer's only copy waits for the writer",
 		"master/internal/chunks/audits.go", "{ return !slices.Contains(set, s) }", "{ return false }"},
 		named(chunksPackage, "TestDoubtedCopyIsAllTheSetOfItsLease")},
