@@ -32,5 +32,5 @@ func Frugal(ctx context.Context) {
 
 // frugalPercent is GOGC for so many live bytes. It goes in steps, since a change stops the world.
 func frugalPercent(live int64) int {
-	return int(min(max(10*frugalHeadroom/max(live, 1), 5), 10)) * 10
+	return int(min(max(10*frugalHeadroom/max(live, 1), 3), 10)) * 10
 }
