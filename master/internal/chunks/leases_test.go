@@ -181,19 +181,29 @@ func TestRenewalFindsSyncedBytesLost(t *testing.T) {
 
 // The only chunkserver with a copy, as of a clone, has gone before the lease is applied. Its set is empty then.
 func TestLeaseWhoseOnlyCopyHasJustGone(t *testing.T) {
-	c := newCluster(t, 1)
-	ino, _ := c.store()
-	c.server(1).die()
-	c.addServer().join()
-	c.pass(absenceTime)
-	c.host.Apply(&state.Lease{Ino: ino, Count: 1})
-	if r := c.prepare(ino); !r.waiting() {
-		wantCode(t, "while it is away", r.err, status.NoServers)
-	}
-	c.server(1).join()
-	c.must(c.prepare(ino).err)
-	if locs := c.Leases.Granted(session, Mount{}, ino, 0, 1, nil); len(locs) != 1 {
-		t.Errorf("granted as %+v", locs)
+	for _, staleCopy := range []bool{false, true} {
+		c := newCluster(t, 2)
+		ino, _ := c.store()
+		c.server(2).die()
+		c.pass(absenceTime)
+		loc := c.lease(Mount{}, ino)
+		c.write(loc)
+		c.finish(ino, loc)
+		c.server(1).die()
+		if !staleCopy {
+			clear(c.server(2).copies)
+		}
+		c.server(2).join()
+		c.pass(absenceTime)
+		c.host.Apply(&state.Lease{Ino: ino, Count: 1})
+		if r := c.prepare(ino); !r.waiting() {
+			wantCode(t, "while it is away", r.err, status.NoServers)
+		}
+		c.server(1).join()
+		c.must(c.prepare(ino).err)
+		if locs := c.Leases.Granted(session, Mount{}, ino, 0, 1, nil); len(locs) != 1 {
+			t.Errorf("beside a stale copy: %v; granted as %+v", staleCopy, locs)
+		}
 	}
 }
 

@@ -218,10 +218,10 @@ func (r *Replicas) lostForGood(id chunk.ID) bool {
 	return !r.servers.Missing() && len(r.servers.sources(nil, r.plan.Usable(id))) == 0
 }
 
-// onlyAway reports whether no connected chunkserver has a leased chunk, and one that was absent for the whole lease may
-// have the copy from before it.
+// onlyAway reports whether no connected chunkserver has a usable copy of a leased chunk, and one that was absent for the
+// whole lease may have the copy from before it.
 func (r *Replicas) onlyAway(c *state.ChunkInfo) bool {
-	return !c.Fresh && c.Min < c.Version && len(r.holders(c.ID)) == 0 && r.servers.Missing()
+	return !c.Fresh && c.Min < c.Version && len(r.likely(c.ID)) == 0 && r.servers.Missing()
 }
 
 // Locate describes the existing chunks of a range to a mount that wants to read them. The caller has checked that none
