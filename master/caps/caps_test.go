@@ -300,27 +300,6 @@ func TestSendAndEndAll(t *testing.T) {
 	table.Answered(1, got[1][0][0]) // it was on its way
 }
 
-// After a failover each of two writers may have a record on the file of the other, which the other's Commit revokes.
-func TestRevocationOfWHoldsUpNoOther(t *testing.T) {
-	table := New()
-	table.Join(1)
-	for ino, held := range []inode.Rights{r | w, r, r | w, r | d} {
-		table.Add(inode.Ino(ino+1), 1, held)
-		table.Revoke(inode.Ino(ino+1), 1, 0, 100, nil)
-	}
-	var got [][]inode.Ino
-	for _, list := range sent(table, 4)[1] {
-		var inos []inode.Ino
-		for _, r := range list {
-			inos = append(inos, r.Ino)
-		}
-		got = append(got, inos)
-	}
-	if !slices.EqualFunc(got, [][]inode.Ino{{2, 4}, {1, 3}}, slices.Equal) {
-		t.Errorf("sent: %v", got)
-	}
-}
-
 func TestSurplus(t *testing.T) {
 	table := New()
 	table.Join(1)

@@ -98,38 +98,23 @@ func (t *Table) ask(s *session, r *Revocation, after func()) {
 
 // Send hands out what is to be sent, up to most for one session at a time. send tells whether the session
 // can be reached: the rest stays with one that cannot, until EndAll.
-//
-// A list has one answer. So those that take W have lists of their own: their answers wait for changes of the session,
-// and such a change may wait for the other revocations of another session.
 func (t *Table) Send(most int, now int64, send func(id uint64, list []*Revocation) bool) {
 	for _, s := range t.unsent {
-		var quick, flushing []*Revocation
-		for _, r := range s.unsent {
-			if t.flushes(s, r) {
-				flushing = append(flushing, r)
-			} else {
-				quick = append(quick, r)
+		for len(s.unsent) > 0 {
+			list := s.unsent[:min(len(s.unsent), most)]
+			if !send(s.id, list) {
+				break
 			}
+			for _, r := range list {
+				r.since, r.sent = now, true
+			}
+			s.unsent = s.unsent[len(list):]
 		}
-		s.unsent = nil
-		for _, kind := range [][]*Revocation{quick, flushing} {
-			for list := range slices.Chunk(kind, most) {
-				if s.unsent != nil || !send(s.id, list) {
-					s.unsent = append(s.unsent, list...)
-					continue
-				}
-				for _, r := range list {
-					r.since, r.sent = now, true
-				}
-			}
+		if len(s.unsent) == 0 {
+			s.unsent = nil
 		}
 	}
 	t.unsent = t.unsent[:0]
-}
-
-// flushes reports whether a session has to commit what it has written before it answers r.
-func (t *Table) flushes(s *session, r *Revocation) bool {
-	return r.Chunk != nil || t.held(r.Ino, s)&^r.Keep&inode.W != 0
 }
 
 // Answered takes what a session has given back, and lets those go on who waited for it.
@@ -257,7 +242,7 @@ func (t *Table) Delays(id uint64, before int64) (delays, flushes bool) {
 	for _, list := range s.revoked {
 		for _, r := range list {
 			delays = delays || len(r.after) > 0 && r.since < before
-			flushes = flushes || t.flushes(s, r)
+			flushes = flushes || r.Chunk != nil || t.held(r.Ino, s)&^r.Keep&inode.W != 0
 		}
 	}
 	return delays, flushes

@@ -1,6 +1,7 @@
 package grants
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -95,6 +96,31 @@ func TestOnlyAWriterIsAskedForW(t *testing.T) {
 		if left := f.m.Held(inode.Root, a); left != 0 {
 			t.Errorf("of %v it still holds %v", held, left)
 		}
+	}
+}
+
+// After a failover each of two writers may have a record on the other's file, which the other's Commit revokes. Likewise
+// each may write a file that an async removal of the other revokes.
+func TestRevocationsOfOneDelayGoTogether(t *testing.T) {
+	f := newFixture(t)
+	read, other := f.Create("/read", 0, 0), f.Create("/other", 0, 0)
+	for _, h := range []wire.Held{
+		{Ino: inode.Root, Rights: caps.All}, {Ino: f.file, Rights: rw}, {Ino: read, Rights: inode.R}, {Ino: other, Rights: rw},
+	} {
+		f.m.Grant(a, h.Ino, h.Rights)
+		f.m.Revoke(nil, a, h.Ino, 0)
+	}
+	var got [][]inode.Ino
+	f.m.Send(func(_ uint64, list []*caps.Revocation) bool {
+		var inos []inode.Ino
+		for _, r := range list {
+			inos = append(inos, r.Ino)
+		}
+		got = append(got, inos)
+		return true
+	})
+	if want := [][]inode.Ino{{read}, {f.file, other}, {inode.Root}}; !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("sent %v, want %v", got, want)
 	}
 }
 

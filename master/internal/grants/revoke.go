@@ -124,9 +124,43 @@ func (m *Manager) Trim(id uint64, limit int) {
 	}
 }
 
-// Send hands out the revocations that have gathered. send reports whether the session can be reached.
+// delay is what a mount's answer to a revocation waits for. That may in turn wait for another mount's answer of a
+// lesser delay.
+type delay int
+
+const (
+	noChange delay = iota
+	commits        // W on a file
+	asyncOps       // W on a directory
+	delays
+)
+
+func (m *Manager) delayOf(id uint64, r *caps.Revocation) delay {
+	switch {
+	case r.Keep&inode.W != 0 || !m.writes(id, r.Ino):
+		return noChange
+	case m.isDir(r.Ino):
+		return asyncOps
+	}
+	return commits
+}
+
+// Send hands out the revocations that have gathered. send reports whether the session can be reached. A list has one
+// answer, so it has only one delay: otherwise two mounts could wait for each other.
 func (m *Manager) Send(send func(id uint64, list []*caps.Revocation) bool) {
-	m.table.Send(MaxRevoked, m.host.Nanos(), send)
+	m.table.Send(MaxRevoked, m.host.Nanos(), func(id uint64, all []*caps.Revocation) bool {
+		var lists [delays][]*caps.Revocation
+		for _, r := range all {
+			d := m.delayOf(id, r)
+			lists[d] = append(lists[d], r)
+		}
+		for _, list := range lists {
+			if len(list) > 0 && !send(id, list) {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // Answered takes a mount's answer to a list of Send. open has the inodes that are still open there.
