@@ -152,27 +152,40 @@ func TestLookOutlastsReconnection(t *testing.T) {
 	}
 }
 
-// The reader's new connection does not claim the file. A grant to the old one would confirm any later claim.
-func TestParkedRequestEndsWithItsConnection(t *testing.T) {
-	cfg := testConfig(t, t.TempDir())
-	cfg.SessionLease = 1 << 40
-	m := startMaster(t, cfg)
-	writer, reader := newMount(t, m), newMount(t, m)
-	f := writer.mkfile(inode.Root, "f").Ino
-	writer.acquire(f, inode.W)
-	writer.keepWriting()
-	reader.arrive(&wire.Acquire{Ino: f, Rights: inode.R}, &wire.AttrReply{})
-	eventually(t, "W is revoked", func() bool { return writer.recalled(f) == 1 })
-	back, err := reader.again(m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	writer.letGo()
-	eventually(t, "the request is served", func() bool { return ofLoop(m, func(l *loop) bool { return !l.caps.Queued(f) }) })
-	if back, err = back.again(m, wire.Held{Ino: f, Rights: inode.R}); err != nil {
-		t.Fatal(err)
-	}
-	if kept := back.session.Kept; len(kept) > 0 && kept[0].Rights != 0 {
-		t.Errorf("the master confirms %+v", kept)
+// The reader's new connection does not claim the file, as if it had lost it. A grant to a request of the old one would
+// confirm the same claim later, if the reader has missed the answer.
+func TestNoGrantBeforeTheMountKnowsItsLosses(t *testing.T) {
+	for _, want := range []inode.Rights{inode.R, inode.W} {
+		for _, broken := range []bool{false, true} {
+			cfg := testConfig(t, t.TempDir())
+			cfg.SessionLease = 1 << 40
+			m := startMaster(t, cfg)
+			writer, reader := newMount(t, m), newMount(t, m)
+			f := writer.mkfile(inode.Root, "f").Ino
+			writer.acquire(f, inode.W)
+			writer.keepWriting()
+			reader.arrive(&wire.Acquire{Ino: f, Rights: want}, &wire.AttrReply{})
+			eventually(t, "W is revoked", func() bool { return writer.recalled(f) == 1 })
+			back, err := reader.again(m)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if broken {
+				back.conn.Close()
+				eventually(t, "the master has noticed", func() bool {
+					return ofLoop(m, func(l *loop) bool { return l.sessions[back.session.Session].conn == nil })
+				})
+			}
+			writer.letGo()
+			eventually(t, "the request is served", func() bool {
+				return ofLoop(m, func(l *loop) bool { return !l.caps.Queued(f) && l.caps.Held(f, writer.session.Session)&inode.W == 0 })
+			})
+			if back, err = back.again(m, wire.Held{Ino: f, Rights: inode.R}); err != nil {
+				t.Fatal(err)
+			}
+			if kept := back.session.Kept; len(kept) > 0 && kept[0].Rights != 0 {
+				t.Errorf("after a request for %v, with the connection broken: %v, the master confirms %+v", want, broken, kept)
+			}
+		}
 	}
 }

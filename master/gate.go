@@ -156,7 +156,7 @@ func (q *request) enter(l *loop) {
 			l.refuse(q, status.Errorf(status.Stale, "session %d has ended", q.s.id))
 			return
 		}
-		if err := cmp.Or(q.checkConn(), q.checkProcess(), q.check()); err != nil {
+		if err := cmp.Or(q.checkProcess(), q.check()); err != nil {
 			l.refuse(q, err)
 			return
 		}
@@ -175,15 +175,6 @@ func (q *request) enter(l *loop) {
 	} else if !q.throttled(l) {
 		q.proceed(l)
 	}
-}
-
-// checkConn refuses a request that its mount is sending again on a newer connection. The mount would not hear of what
-// this one is granted. If it has also missed what it has lost, the record would confirm its old cache at its next claim.
-func (q *request) checkConn() error {
-	if q.s != nil && q.s.conn != nil && q.s.conn != q.conn && !isQuestion(q) {
-		return status.Errorf(status.Closed, "session %d has another connection", q.s.id)
-	}
-	return nil
 }
 
 // proceed serves an admitted request, or lets it wait for the mounts that have not returned.
@@ -216,7 +207,7 @@ func (q *request) admit(l *loop) error {
 		if s == nil || s.conn != q.conn || s.state != sessionAttached {
 			return status.Errorf(status.Stale, "there is no session on this connection")
 		}
-		q.s, q.process, s.seen = s, s.process, l.now
+		q.s, q.process, s.seen, s.unheard = s, s.process, l.now, false
 		s.ops++
 	}
 	if q.row.also != nil {

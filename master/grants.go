@@ -49,6 +49,7 @@ type grantee struct {
 }
 
 func (g grantee) Gone() bool                 { return g.s.gone() }
+func (g grantee) Unheard() bool              { return g.s.unheard }
 func (g grantee) Seen() bool                 { return g.s.peer != nil }
 func (g grantee) LogLostWrite()              { g.s.logLoss(g.l, nil, state.LostWrite) }
 func (g grantee) Reaches(ino inode.Ino) bool { return g.s.access().Reaches(ino) }

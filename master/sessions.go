@@ -65,6 +65,7 @@ type session struct {
 	key         auth.PublicKey   // that its latest connection has proven
 
 	state    sessionState
+	unheard  bool       // no request has followed its latest SessionOpen
 	expiring bool       // see logExpiry
 	conn     *link.Conn // while attached
 	replies  replyQueue
@@ -260,7 +261,7 @@ func (l *loop) releaseStale(s *session) {
 
 // attach ties a session to the connection of q.
 func (l *loop) attach(s *session, q *request) {
-	s.conn, s.state, s.seen, s.peer = q.conn, sessionAttached, l.now, q.conn
+	s.conn, s.state, s.seen, s.peer, s.unheard = q.conn, sessionAttached, l.now, q.conn, true
 	_, s.addr = q.conn.Peer()
 	s.key, _ = q.conn.Credential()
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")

@@ -87,6 +87,7 @@ func (f *fixture) answer() (n int) {
 type mount struct{ gone, readOnly, barred, old, unseen bool }
 
 func (m *mount) Unknown() bool                     { return false }
+func (m *mount) Unheard() bool                     { return false }
 func (m *mount) Gone() bool                        { return m.gone }
 func (m *mount) Seen() bool                        { return !m.unseen }
 func (m *mount) Outdates(inode.Ino)                {}

@@ -9,7 +9,10 @@ import (
 // Grant gives a session as much of want on ino as it may have and as stands in no other's way. It returns what the
 // session holds then.
 func (m *Manager) Grant(id uint64, ino inode.Ino, want inode.Rights) inode.Rights {
-	if s := m.sessions[id]; s != nil && want&inode.W != 0 && m.paused(s, ino) {
+	if m.mayClaimLost(id) {
+		return m.Holds(ino, id)
+	}
+	if want&inode.W != 0 && m.paused(m.sessions[id], ino) {
 		want &^= inode.W
 	}
 	return m.grant(id, ino, want, m.Now())
@@ -62,7 +65,7 @@ func (m *Manager) Holds(ino inode.Ino, id uint64) inode.Rights {
 // names that are locked one by one.
 func (m *Manager) GrantNames(id uint64, dir inode.Ino) inode.Rights {
 	s := m.sessions[id]
-	if s != nil && !m.frozen(s, dir) && m.table.Others(dir, id)&inode.W == 0 && m.allowed(s, dir, inode.D) != 0 {
+	if !m.mayClaimLost(id) && !m.frozen(s, dir) && m.table.Others(dir, id)&inode.W == 0 && m.allowed(s, dir, inode.D) != 0 {
 		m.table.Add(dir, id, inode.D)
 		m.cover(s, dir, inode.D)
 	}

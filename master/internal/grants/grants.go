@@ -72,6 +72,8 @@ type Mount interface {
 	Unknown() bool
 	// Gone reports whether the session can no longer be asked for anything.
 	Gone() bool
+	// Unheard reports whether the mount may have missed the answer to its latest claims.
+	Unheard() bool
 	// Seen reports whether the mount has ever connected to this leader.
 	Seen() bool
 	// LogLostWrite enters in the changelog that the session has lost W without being asked.

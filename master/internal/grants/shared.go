@@ -108,7 +108,7 @@ func (m *Manager) GrantShared(id uint64, ino inode.Ino) {
 	s := m.sessions[id]
 	m.resolve(ino)
 	locks, shared := m.shared[ino]
-	if s == nil || shared && locks == nil || m.table.Held(ino, id) != 0 || m.frozen(s, ino) || m.paused(s, ino) {
+	if m.mayClaimLost(id) || shared && locks == nil || m.table.Held(ino, id) != 0 || m.frozen(s, ino) || m.paused(s, ino) {
 		return
 	}
 	if m.allowed(s, ino, inode.R|inode.W)&inode.W == 0 || m.table.Grant(ino, id, inode.SharedW) == 0 {

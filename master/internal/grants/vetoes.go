@@ -10,6 +10,13 @@ func (m *Manager) frozen(s *session, ino inode.Ino) bool {
 	return m.table.Revoking(ino, s.id) || m.host.InGrace() || s.Gone()
 }
 
+// mayClaimLost reports whether a session is granted nothing on existing inodes, since it may not know what its last
+// claims have lost. A request of its former connection would leave a record that confirms the same claim next time.
+func (m *Manager) mayClaimLost(id uint64) bool {
+	s := m.sessions[id]
+	return s == nil || s.Unheard()
+}
+
 // allowed returns the part of want that the inode's state and the session's rights allow.
 func (m *Manager) allowed(s *session, ino inode.Ino, want inode.Rights) inode.Rights {
 	if want&inode.W != 0 && (!m.host.State().Exclusive(ino) || !s.MayWrite(ino) || s.TooOld(ino)) {
