@@ -213,6 +213,7 @@ func TestMoveOutWorksInSteps(t *testing.T) {
 	_, _ = fmt.Sscan(os.Getenv("VARVE_CAPABILITIES"), &files) // mostly it is not set
 	guest := x.guest(t, wire.CredentialArgs{})
 	d := x.keyed.mkdir(x.own.dir, "d").Ino
+	guest.getattr(d) // a mount is granted nothing before its first request
 	dir := d
 	for range 6 {
 		dir = x.keyed.mkdir(dir, "deep").Ino
