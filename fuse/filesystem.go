@@ -132,11 +132,8 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	return gofuse.OK
 }
 
-// StatFs is df(1): in a directory with a quota it shows what that allows. It is also the last that is heard of a mount before it is gone: the
-// kernel does not tell a server of its kind that it unmounts, but umount(8) asks what it
-// is about to unmount. So who asks for the size of the whole mount gets the answer when
-// what programs have left is where it outlives this process. That is an attempt and no sync: df and umount must end
-// while servers are away.
+// StatFs is df(1): in a directory with a quota it shows what that allows. For umount(8) it first delivers closed files;
+// see delivery.go. That is an attempt and no sync: df and umount must end while servers are away.
 func (f *fileSystem) StatFs(cancel <-chan struct{}, h *gofuse.InHeader, out *gofuse.StatfsOut) (code gofuse.Status) {
 	defer f.meters.observe(opStatFS, time.Now(), &code)
 	var last wire.StatDirReply
@@ -145,7 +142,7 @@ func (f *fileSystem) StatFs(cancel <-chan struct{}, h *gofuse.InHeader, out *gof
 	}
 	defer func() { abi.FillStatfs(out, &last, f.numbering.Narrow) }()
 	caller := f.context(cancel, h)
-	if h.NodeId == gofuse.FUSE_ROOT_ID {
+	if h.NodeId == gofuse.FUSE_ROOT_ID && mayUnmount(h) {
 		f.client.Deliver(caller)
 	}
 	ctx, stop := context.WithTimeout(caller, awayPatience)

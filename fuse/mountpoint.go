@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -150,11 +149,8 @@ func detach(dir string) error {
 	return nil
 }
 
-// deliveryPatience is how long Unmount waits for what programs have left to be written.
-const deliveryPatience = time.Minute
-
 // Unmount unmounts a mount that another process serves, and returns when what programs
-// have written and closed there outlives that process (see fileSystem.StatFs); with
+// have written and closed there outlives that process (see delivery.go); with
 // force it does not ask, since nobody may answer.
 func Unmount(dir string, lazy, force bool) error {
 	flags := unix.UMOUNT_NOFOLLOW
@@ -164,7 +160,7 @@ func Unmount(dir string, lazy, force bool) error {
 	if force {
 		flags |= unix.MNT_FORCE
 	} else {
-		_ = probe(dir, deliveryPatience) // a dead mount is to go all the same
+		_ = awaitDelivery(dir) // a dead mount is to go all the same
 	}
 	err := unix.Unmount(dir, flags)
 	if errors.Is(err, unix.EPERM) {

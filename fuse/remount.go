@@ -50,7 +50,7 @@ func Remount(dir, words string) error {
 		return fmt.Errorf("remount %s: %w", abs, err)
 	}
 	if next.ReadOnly && !now.ReadOnly {
-		return probe(abs, deliveryPatience)
+		return awaitDelivery(abs)
 	}
 	return nil
 }

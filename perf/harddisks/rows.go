@@ -325,8 +325,8 @@ func (b *bench) packSources() error {
 
 func (b *bench) untar() (float64, error) {
 	err := discard("tar", "xf", b.archive(), "-C", b.mnt+"/tree")
-	// statfs waits for an answer of the master.
-	return b.entries, errors.Join(err, unix.Statfs(b.mnt, new(unix.Statfs_t)), b.flush())
+	// statfs waits for an answer of the master, and the sync for the files that a mount of Varve still has.
+	return b.entries, errors.Join(err, unix.Statfs(b.mnt, new(unix.Statfs_t)), discard("sync", b.mnt), b.flush())
 }
 
 // startWriters returns when they have filled the queues.

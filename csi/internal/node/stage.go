@@ -232,7 +232,7 @@ func (v Volume) stop(m *mount) error {
 	if err != nil {
 		return err
 	}
-	_ = unix.Statfs(m.point, new(unix.Statfs_t)) // waits for closed files
+	_ = unix.Statfs(m.point, new(unix.Statfs_t)) // waits for closed files, since the mount knows this program's name
 	if err := v.unmount(m.point, 0); err != nil {
 		return err
 	}
