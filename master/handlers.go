@@ -3,8 +3,6 @@ package master
 import (
 	"time"
 
-	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
 )
@@ -22,23 +20,6 @@ func (l *loop) who(q *request, m *wire.Who) {
 	}
 	limit := time.Duration(min(m.WaitMillis, 10_000)) * time.Millisecond
 	l.waits.UntilDeadline(wait.For(wait.Leader), l.nanos()+int64(limit), func() { l.reply(q, l.whoReply(q)) })
-}
-
-// statFS answers wire.StatFS. Mounts compute the raw space from it; what df shows is the answer to wire.StatDir.
-func (l *loop) statFS(q *request, _ *wire.StatFS) {
-	if !q.s.fenced() {
-		l.reply(q, l.space(class.Of(l.attr(inode.Root).Goal).Price()))
-		return
-	}
-	root := q.s.rule().Root
-	own := l.quota.StatDir(root, q.s.ownSpace(l, l.space(class.Of(l.attr(root).Goal).Price())))
-	l.reply(q, &wire.StatFSReply{Total: own.Total, Free: own.Avail, Inodes: own.Inodes})
-}
-
-// space is that of the whole file system, for files with a price.
-func (l *loop) space(price class.Price) *wire.StatFSReply {
-	total, free := l.chunks.Servers.Space()
-	return &wire.StatFSReply{Total: price.Fit(total), Free: price.Fit(free), Inodes: l.st.Totals().Inodes}
 }
 
 // compareClocks answers wire.Clock, and notes how far the asker's clock is ahead.

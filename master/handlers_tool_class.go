@@ -31,28 +31,6 @@ func (h classHost) Copies(id chunk.ID, policy class.Class) (valid, staying int) 
 
 func (h classHost) CodingLacks() error { return h.l.chunks.Coding.Lacking() }
 
-// spaceUnder is the space of the file system as df shows it for a directory or file: free is what can be stored under
-// its class. Under a class with labels, used is what the files of that class have.
-func (l *loop) spaceUnder(ino inode.Ino) *wire.StatFSReply {
-	table := state.ClassesOf(l.st)
-	c := table.Of(ino)
-	if c == nil {
-		c = table.Of(inode.Root)
-	}
-	keep := c.Policy(class.Keep)
-	space := l.space(l.chunks.Capacity.Price(keep))
-	used := space.Total - min(space.Total, space.Free)
-	if keep.Rule().Labelled() {
-		used = table.Below(inode.Root)[c.Number].Size
-	}
-	space.Free = min(space.Free, l.chunks.Capacity.Free(keep))
-	if write := c.Policy(class.Write); write.Rule().Mode() == class.Strict && l.chunks.Capacity.Free(write) == 0 {
-		space.Free = 0
-	}
-	space.Total = used + space.Free
-	return space
-}
-
 // askClasses answers wire.AskClasses.
 func (l *loop) askClasses(q *request, args wire.ClassesArgs) (*wire.ClassList, error) {
 	list := l.classes.List(l.caller(q, args.User))

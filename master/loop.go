@@ -252,6 +252,7 @@ func (l *loop) tick() {
 		l.runSoon()
 		l.chunks.Tick()
 		l.trash.Tick()
+		l.trash.CountPinned()
 		l.snaps.Tick()
 		l.events.Tick()
 	}

@@ -62,29 +62,6 @@ func (l *loop) borrow(q *request, m *wire.Borrow) {
 	l.respond(q, reply, err)
 }
 
-// statDir answers wire.StatDir.
-func (l *loop) statDir(q *request, m *wire.StatDir) {
-	if m.Ino.ReadOnly() {
-		m.Ino = q.s.root
-	}
-	reply := l.quota.StatDir(m.Ino, q.s.ownSpace(l, l.spaceUnder(m.Ino)))
-	reply.FreeInodes = min(reply.FreeInodes, l.freeInodes())
-	l.reply(q, reply)
-}
-
-// ownSpace is the space of the file system as a session may see it: used is only what is below its root.
-func (s *session) ownSpace(l *loop, all *wire.StatFSReply) *wire.StatFSReply {
-	if !s.fenced() {
-		return all
-	}
-	below, _ := l.st.Counters(s.rule().Root)
-	own := &wire.StatFSReply{Total: below.Size + all.Free, Free: all.Free, Inodes: below.Inodes + 1}
-	if all.Total == 0 { // there are no chunkservers
-		own.Total = 0
-	}
-	return own
-}
-
 // heldToQuotas reports whether the hard stop of quotas applies to a session. It does not while the mount answers a
 // revocation: what it writes out may have been accepted before it came under a quota.
 func (s *session) heldToQuotas(l *loop) bool {

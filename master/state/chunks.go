@@ -150,6 +150,9 @@ func (s *State) freeChunk(slot uint32, r *Result) {
 		return
 	}
 	s.head.chunks--
+	at := s.lookAt(slot)
+	file := s.inodes.at(at.owner) // setSize has counted what lies behind its end
+	r.Effects.freeData(file.goal, uint64(min(within(file.size, at.index), at.pages*pageBytes)))
 	StripesOf(s).freeCopies(slot, r)
 	StripesOf(s).drop(slot, r)
 	if lease := s.leaseOf(slot); lease != 0 {
@@ -249,6 +252,9 @@ func (s *State) leasedAt(owner uint32, off uint64) bool {
 // setSize writes a file's size; chunks and tallies are the caller's.
 func (s *State) setSize(slot uint32, size uint64) {
 	n := s.edit(slot)
+	if size < n.size {
+		s.scratch.Effects.freeData(n.goal, min(n.size-size, s.blocks(slot)*statBlock))
+	}
 	s.head.length += size - n.size
 	n.size = size
 }

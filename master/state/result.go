@@ -40,6 +40,23 @@ type Effects struct {
 	Rules    bool        // any chunk may, because a class has changed
 
 	Trashed []inode.Ino // mirrors and links whose attributes have followed those of a living inode
+
+	// FreedData estimates the data that files have given up. It is too much where a file that shares its chunks is truncated.
+	FreedData []ClassBytes
+}
+
+// ClassBytes is an amount of the data of files in one storage class, without replicas or parity.
+type ClassBytes struct {
+	Class uint8
+	Bytes uint64
+}
+
+func (e *Effects) freeData(class uint8, bytes uint64) {
+	if last := len(e.FreedData) - 1; last >= 0 && e.FreedData[last].Class == class {
+		e.FreedData[last].Bytes += bytes
+	} else if bytes > 0 {
+		e.FreedData = append(e.FreedData, ClassBytes{class, bytes})
+	}
 }
 
 // ChunkRef names a chunk that was freed; no copy is above Version.

@@ -18,6 +18,7 @@
 //	Topology      racks, labels and names of hosts in the changelog, and the commands that set them
 //	Health        chunkservers and paths that are sick but not dead
 //	Capacity      whether a class can be met, and how much fits under it
+//	Freeing       the space of deleted chunks that no heartbeat has reported yet
 //	Coding        whether the cluster can make stripes
 //	finder        the chunks whose form is not that of their class, in a bounded backlog
 //	reclassifier  the chunks whose goal or rule has changed, on their way to placement and the finder

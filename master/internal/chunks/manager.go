@@ -28,6 +28,7 @@ type Manager struct {
 	Limits       *Limits
 	Reserve      *Reserve
 	Capacity     *Capacity
+	Freeing      Freeing
 	ClassCensus  *ClassCensus
 	Revocations  *Revocations
 	Tokens       *Tokens
@@ -169,6 +170,7 @@ func (m *Manager) Tick() {
 	m.Topology.tick()
 	m.absent.tick()
 	m.Capacity.tick()
+	m.Freeing.tick(m.term.host.Now())
 	m.ClassCensus.tick(m.Census)
 	m.Health.update()
 	m.Reserve.tick(m.repairNeed)
@@ -195,6 +197,7 @@ func (m *Manager) Tick() {
 // Applied follows the effects of an entry that the leader has applied.
 func (m *Manager) Applied(e *state.Effects) {
 	m.ClassCensus.applied(e)
+	m.Freeing.applied(e)
 	for _, f := range e.Freed {
 		m.Replicas.plan.Freed(f.ID, math.MaxUint32) // copies that are being raised are above f.Version
 		m.Recovery.freed(f.ID)

@@ -3,6 +3,7 @@
 //
 //   - it turns removals and renames into operations that move files to the trash;
 //   - it expires entries, and reclaims space early when disks run full or a user has too much there;
+//   - it counts how much space that could free, which df shows as free;
 //   - it runs the jobs of tools, which list, restore and purge, a part at a time;
 //   - it decides what mounts may do with inodes in the trash.
 //
@@ -79,6 +80,7 @@ type Keeper struct {
 	cfg    Config
 
 	reclaim reclaimer
+	pinned  pinnedCount
 	plans   plans
 
 	restorer  pipeline.Pending // the last change that was allowed to restore a directory

@@ -121,6 +121,20 @@ func (r *reclaimer) sharers(k *state.ChunkSlot) int {
 	return r.st.Trash().Sharers(k.ID, maxSharers)
 }
 
+// freedPart returns the part of a file in the trash that neither a snapshot nor a living file has, and how many chunks and
+// sharers it has looked at.
+func (r *reclaimer) freedPart(ino inode.Ino) (part float64, steps int) {
+	all := 0
+	r.st.FileChunks(ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
+		if n := r.sharers(&k); n > 0 {
+			part, steps = part+1/float64(n), steps+n-1
+		}
+		all++
+		return all < maxWeighed
+	})
+	return part / float64(max(all, 1)), steps + all
+}
+
 // frees reports whether purging would free so many bytes that neither a snapshot nor a living file has. A large trash is
 // judged by its oldest entries.
 func (r *reclaimer) frees(bytes uint64) bool {
@@ -132,17 +146,10 @@ func (r *reclaimer) frees(bytes uint64) bool {
 				return free/max(seen, 1)*float64(size(r.st)) >= float64(bytes)
 			}
 			e, _ := t.Entry(next)
-			all, own := 0, 0.0
-			r.st.FileChunks(e.Ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
-				if n := r.sharers(&k); n > 0 {
-					own, work = own+1/float64(n), work+n-1
-				}
-				all++
-				return all < maxWeighed
-			})
+			part, steps := r.freedPart(e.Ino)
 			used := float64(e.Use[inode.UsedReal])
-			seen, free = seen+used, free+used*own/float64(max(all, 1))
-			next, work = e.Later, work+1+all
+			seen, free = seen+used, free+used*part
+			next, work = e.Later, work+1+steps
 		}
 	}
 	return free >= float64(bytes)
