@@ -81,6 +81,8 @@ type Client struct {
 	unwritten atomic.Int64 // files that were made since the last write
 	spares    int64        // sparesMost, but in tests
 
+	releaseNow chan chan<- struct{} // the releaser makes a round at once, and then closes what it has received
+
 	lostW atomic.Uint64 // counts the files on which the master has not confirmed W
 
 	asyncWindow atomic.Int64 // operations that may be open under a limit; 0: there is none
@@ -153,7 +155,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		budget: newBudget(most.WriteBuffer), batches: make(chan struct{}, most.Commits), surveys: most.Surveys, tasks: make(map[*node]int64),
 		atimes: atimes{m: make(map[inode.Ino]int64)}, atimeTrust: atimeTrust, spares: sparesMost,
 	}
-	c.keys, c.state = keys, state
+	c.keys, c.state, c.releaseNow = keys, state, make(chan chan<- struct{})
 	if c.identity = id; id != nil {
 		id.c = c
 	}

@@ -190,6 +190,7 @@ func (f *File) Close() error {
 func (n *node) dropOpen(late bool) {
 	if n.life.Orphaned() && n.life.Opens() == 1 {
 		n.c.spaceFreed()
+		n.c.proto.Removed.Add(n.attr.Size)
 	}
 	n.proto.Close(late)
 }

@@ -91,8 +91,16 @@ const releaseEvery = 500 * time.Millisecond
 
 // releaser tells the master of closed inodes, until the client is closed.
 func (c *Client) releaser() {
-	for c.sleep(c.ctx, releaseEvery) {
-		c.releaseAll()
+	for due := time.NewTimer(releaseEvery); ; due.Reset(releaseEvery) {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-due.C:
+			c.releaseAll()
+		case done := <-c.releaseNow:
+			c.releaseAll()
+			close(done)
+		}
 	}
 }
 

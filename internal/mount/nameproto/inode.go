@@ -21,6 +21,9 @@ type Mount struct {
 	removals sync.RWMutex
 	hasTrash atomic.Bool // a removal has gone to the trash, so the master has one
 
+	// Removed sums up the sizes of the inodes from which calls have set out to take a name, each as at least MinRemoved.
+	Removed atomic.Uint64
+
 	mu     sync.Mutex
 	closed map[inode.Ino]struct{} // for the next Release
 }

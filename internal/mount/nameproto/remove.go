@@ -91,6 +91,9 @@ type victim struct {
 	names uint32 // that the inode is known to have in the directory
 }
 
+// MinRemoved is what a small file or a directory counts in Mount.Removed: it frees an inode.
+const MinRemoved = 64 << 10
+
 // victimOf finds the inode from which the change takes a name. If that is closed, opens wait until victim.end.
 func (c *Change) victimOf(dir *Inode, name string) (v victim) {
 	n, known := dir.Named(name)
@@ -101,6 +104,7 @@ func (c *Change) victimOf(dir *Inode, name string) (v victim) {
 	v = victim{n: n, names: dir.namesOf(n.Ino(), name)}
 	n.locked(func() {
 		c.Inodes, c.Discards = append(c.Inodes, n.Ino()), n.Attr().Trash > 0
+		n.m.Removed.Add(max(n.Attr().Size, MinRemoved))
 		v.open = n.Life().BeginUnlink(n.kernelMayUse() || n.trashNeedsWrites())
 	})
 	return v
