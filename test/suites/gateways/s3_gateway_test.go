@@ -30,7 +30,8 @@ type s3Site struct {
 	ignoresFilter bool // skips SystemCallFilter, as a systemd without seccomp does
 
 	*site
-	gateways int // started so far
+	gateways int      // started so far
+	settings []string // further lines of s3.env
 }
 
 // s3Gateway imitates a host with a mount and the S3 service. Its S3 client is the user alice.
@@ -139,7 +140,7 @@ func (s *s3Site) serve(dir string) *s3Gateway {
 	s.must(s.prepare(g.dir))
 	port, cmd := 7070+s.gateways, s.command(s.unit("ExecStart", g.dir)[0], g.dir)
 	s.gateways++
-	cmd.Env = append(cmd.Env, fmt.Sprint("VGW_PORT=127.0.0.1:", port))
+	cmd.Env = append(append(cmd.Env, s.settings...), fmt.Sprint("VGW_PORT=127.0.0.1:", port))
 	g.Process = s.background(filepath.Base(dir)+"-gateway", cmd)
 
 	certificate, err := os.ReadFile(filepath.Join(s.work, "s3.crt"))

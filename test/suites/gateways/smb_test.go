@@ -244,6 +244,22 @@ func TestSMBPreviousVersions(t *testing.T) {
 		fails smb "put new $version/film/cut"`)
 }
 
+// Each home or project can have a schedule of its own. Names that are times differ only after a second.
+func TestSMBPreviousVersionsAboveAndBelowTheShare(t *testing.T) {
+	startSamba(t).sh(`mkdir -p $P/film/scene $P/film/dropped; echo gone > $P/film/dropped/take; chown -R daemon $P
+		for root in $M $P $P/film; do
+			basename $root > $P/film/scene/cut; last=$(command varve snap create $root); sleep 1
+		done
+		echo new > $P/film/scene/cut; rm -r $P/film/dropped
+		for version in $(smb 'allinfo film/scene/cut' | grep ^@GMT); do smb "get $version/film/scene/cut cut"; cat cut >> all; done
+		[ "$(cat all)" = $'film\nprojects\nmnt' ]
+
+		# The manual's ways around the faults of Samba.
+		smb 'ls film/.snapshot/*' | grep " $last "; smb "ls film/.snapshot/$last/*" | grep ' dropped '
+		smb "get film/.snapshot/$last/dropped/take one; mkdir film/dropped; get $version/film/dropped/take two"
+		[ "$(cat one two)" = $'gone\ngone' ]`)
+}
+
 func TestSMBStreams(t *testing.T) {
 	startSamba(t).sh(`head -c 65000 /dev/urandom > tag; head -c 65536 /dev/urandom > long; head -c 3M /dev/urandom > fork
 		smb 'put tag file; put tag file:one; put tag file:two; put fork file:AFP_Resource'
