@@ -240,7 +240,7 @@ mutate:
 test-ha: needs build
 	$(FULL) VARVE_HA=$(HA) $(GOTEST) -count=1 -v -timeout 24h -run TestLong ./test/suites/ha
 
-# Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=5.10, 6.1 or 6.12 takes that
+# Tests that depend on the kernel, NFS exports and LUKS, under Debian's kernel in qemu. KERNEL=5.10, 6.1 or 6.12 takes that
 # of Debian 11, 12 or 13. ARCH=arm64 runs fewer tests, with pages of 16 KiB. RUN=TestIO/Mmap, RUN=Torment or
 # RUN=TestLinearizable/quiet selects tests; test/suites/vm/run.sh has more options. Runs at the same time need a DIR each.
 test-vm: export GOARCH = $(or $(ARCH),amd64)

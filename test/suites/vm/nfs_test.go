@@ -57,26 +57,37 @@ func daemon(t *testing.T, name string, args ...string) {
 	})
 }
 
-// recipe returns the code block of the manual that contains word, adapted to a mount on dir.
-func recipe(t *testing.T, word, dir string) string {
+// block returns the first code block that contains word, on a page of the manual such as nfs.md.
+func block(t *testing.T, page, word string) string {
 	t.Helper()
-	page, err := os.ReadFile("/docs/operating/nfs.md")
+	text, err := os.ReadFile("/docs/operating/" + page)
 	must(t, err)
-	for i, block := range strings.Split(string(page), "```\n") {
-		if i%2 == 1 && strings.Contains(block, word) {
-			return strings.ReplaceAll(block, "/mnt/varve", dir)
+	for i, block := range strings.Split(string(text), "```") {
+		if _, code, _ := strings.Cut(block, "\n"); i%2 == 1 && strings.Contains(code, word) {
+			return code
 		}
 	}
-	t.Fatalf("the manual has no block with %q", word)
+	t.Fatalf("%s has no block with %q", page, word)
 	return ""
+}
+
+// recipe returns a block of the page on NFS, adapted to a mount on dir.
+func recipe(t *testing.T, word, dir string) string {
+	t.Helper()
+	return strings.ReplaceAll(block(t, "nfs.md", word), "/mnt/varve", dir)
+}
+
+func needVM(t *testing.T) {
+	t.Helper()
+	if os.Getenv("VARVE_VM") == "" {
+		t.Skip(`it changes the machine; "make test-vm" runs it in a virtual one`)
+	}
 }
 
 // gateway starts a cluster with a mount to export, and another one.
 func gateway(t *testing.T, options string) (exported *rig.Mount, other string) {
 	t.Helper()
-	if os.Getenv("VARVE_VM") == "" {
-		t.Skip(`it changes the machine; "make test-vm" runs it in a virtual one`)
-	}
+	needVM(t)
 	c := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour})
 	exported, other = c.MountWith(t, rig.MountOptions{Options: "dirsync," + options}), c.Mount(t)
 	must(t, os.Chmod(other, 0o777))
