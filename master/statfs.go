@@ -62,7 +62,7 @@ func (l *loop) spaceUnder(ino inode.Ino) *wire.StatFSReply {
 	used, free := all.Total-min(all.Total, all.Free), min(all.Free, capacity.Free(keep))
 	trash, labelled := price.Fit(l.trash.Reclaimable()), keep.Rule().Labelled()
 	if labelled { // that of other classes may lie on other disks
-		trash = min(trash, table.Below(l.st.TrashTop())[c.Number].Size)
+		trash = min(trash, l.trash.ReclaimableOf(table.Below(l.st.TrashTop())[c.Number].Size))
 	}
 	regained := min(trash+l.chunks.Freeing.Pending(c.Number, labelled, free), used)
 	used, free = used-regained, free+regained

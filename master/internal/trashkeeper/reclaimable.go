@@ -13,8 +13,9 @@ const countStep = 2048
 // pinnedCount sums up the bytes of the trash that a purge would not free, because they belong to an open file, a snapshot
 // or a clone outside the trash.
 type pinnedCount struct {
-	bytes uint64 // of the last complete count
+	bytes uint64 // of the last complete count. Until there is one, it is extrapolated from the first
 	ended time.Time
+	seen  uint64 // by all counts
 
 	left    []state.TrashAccount // Oldest of the first one is the next entry
 	sum     uint64               // of the accounts that are done
@@ -32,6 +33,11 @@ func (k *Keeper) Reclaimable() uint64 {
 	return all - k.pinned.bytes
 }
 
+// ReclaimableOf estimates how much of some bytes in the trash would be given up for writes.
+func (k *Keeper) ReclaimableOf(bytes uint64) uint64 {
+	return uint64(float64(k.Reclaimable()) / float64(max(size(k.st), 1)) * float64(bytes))
+}
+
 // CountPinned takes one step of the count for Reclaimable, which begins anew checkInterval after its end.
 func (k *Keeper) CountPinned() {
 	c, t := &k.pinned, k.st.Trash()
@@ -44,6 +50,9 @@ func (k *Keeper) CountPinned() {
 	for work := 0; len(c.left) > 0; work++ {
 		switch a := &c.left[0]; {
 		case work >= countStep:
+			if c.ended.IsZero() { // the count of a large trash takes hours
+				c.bytes = uint64(float64(c.sum+c.account) / float64(max(c.seen, 1)) * float64(size(k.st)))
+			}
 			return
 		case a.Oldest == 0 || a.Use[inode.UsedReal] == 0:
 			c.left, c.sum, c.account = c.left[1:], c.sum+c.account, 0
@@ -53,7 +62,7 @@ func (k *Keeper) CountPinned() {
 		default:
 			e, _ := t.Entry(a.Oldest)
 			bytes, steps := k.pinnedOf(&e)
-			a.Oldest, c.account, work = e.Later, c.account+bytes, work+steps
+			a.Oldest, c.account, c.seen, work = e.Later, c.account+bytes, c.seen+e.Use[inode.UsedReal], work+steps
 		}
 	}
 	c.bytes, c.ended = c.sum, k.host.Now()

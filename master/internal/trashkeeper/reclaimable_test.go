@@ -37,6 +37,9 @@ func TestReclaimable(t *testing.T) {
 	f.wantReclaimable("before the count", 4)
 	f.recount()
 	f.wantReclaimable("after it", 1)
+	if got := f.k.ReclaimableOf(400); got != 100 {
+		t.Errorf("of 400 bytes %d are reclaimable, want a quarter", got)
+	}
 
 	f.remove("clone")
 	f.Apply(&state.ReleaseHold{Inos: []inode.Ino{open}})
@@ -65,6 +68,7 @@ func TestCountPinnedBesideAPurge(t *testing.T) {
 	if f.k.CountPinned(); len(f.k.pinned.left) == 0 {
 		t.Fatal("the count has taken one step")
 	}
+	f.wantReclaimable("when all that was counted is in the snapshot", 0)
 	f.want(f.start(f.k.Purge, "dir"), nil)
 	f.recount()
 	f.wantReclaimable("after the count", 1)
