@@ -200,6 +200,7 @@ var rooms = map[string][]string{
 
 	"master/internal/barrier":     {"inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/wait"},
 	"master/internal/snapkeeper":  {"codec", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/security/access", "master/internal/barrier", "master/internal/wait"},
+	"master/internal/finder":      {"inode", "status", "wire", "master/internal/wait"},
 	"master/internal/namelog":     {"inode"},
 	"master/internal/contention":  {"inode", "internal/sched/timeslice"},
 	"master/internal/throttle":    {"wire", "master/state", "internal/sched/fair"},
@@ -248,7 +249,7 @@ var pure = []string{
 	"fuse/internal/isize", "internal/mount/dircache", "internal/mount/lifecycle",
 	"internal/security/access",
 	"master/internal/keys",
-	"master/internal/listing",
+	"master/internal/listing", "master/internal/finder",
 	"master/internal/inspect",
 	"master/internal/report",
 	"master/internal/wait",

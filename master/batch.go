@@ -74,7 +74,7 @@ func (b *batcher) reset() { b.open, b.inFlight = nil, 0 }
 
 // append puts a change's operation into the batch that is being built.
 func (l *loop) append(c *change, op state.Op) {
-	e := state.Entry{Time: l.steps.ForEntries(l.wall()), Op: op}
+	e := state.Entry{Time: l.steps.ForEntries(l.wall()), Session: c.author, Op: op}
 	if c.s != nil {
 		e.Session, e.Seq, e.Done = c.s.id, c.once.Seq, c.once.Done
 	} else {

@@ -32,6 +32,9 @@ type change struct {
 	s    *session  // who asks; nil: nobody
 	once wire.Once // Seq 0: not remembered
 
+	// author is the session that the entry names if s is nil; 0: none.
+	author uint64
+
 	claim conflict.Claim
 	// touch lists the inodes whose attributes or bytes will change. It is asked
 	// each time the change goes on.

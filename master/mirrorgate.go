@@ -181,7 +181,7 @@ func changedInMirror(q *request) []inode.Ino {
 		}
 	case *wire.Admin:
 		switch m.What {
-		case wire.AskSetFlags, wire.AskCopyTree, wire.AskDropCopy, wire.AskShare:
+		case wire.AskSetFlags, wire.AskCopyTree, wire.AskDropCopy, wire.AskShare, wire.AskDelete:
 			return []inode.Ino{changedBy(m)}
 		case wire.AskRepair, wire.AskSnapCreate, wire.AskCompare: // the last one plans a restore
 			return q.row.confined.Inodes(m)

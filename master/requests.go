@@ -203,6 +203,8 @@ var questions = map[string]*row{
 	wire.AskCompare:  {handler: askLater((*loop).askCompare), allow: inspects &^ inGrace, confined: confine.OfCompare},
 	wire.AskShare:    {handler: sharing((*loop).askShare), allow: modifies, confined: confine.OfShare},
 	wire.AskDropCopy: {handler: sharing((*loop).askDropCopy), allow: modifies, confined: confine.OfDrop},
+	wire.AskFind:     {handler: askLater((*loop).askFind), allow: mounts | readOnly, confined: confine.OfFind},
+	wire.AskDelete:   {handler: askLater((*loop).askDelete), allow: mounts, confined: confine.OfFind},
 
 	// Read-only snapshots.
 	wire.AskSnapList:  {handler: aboutSnaps((*snapkeeper.Keeper).List), allow: inspects, confined: confine.OfSnaps},

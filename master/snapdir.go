@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -140,6 +141,9 @@ func changedBy(m *wire.Admin) inode.Ino {
 		return inode.Ino(peekArgs[wire.CopyArgs](m).Parent)
 	case wire.AskDropCopy:
 		return inode.Ino(peekArgs[wire.DropArgs](m).Parent)
+	case wire.AskDelete:
+		args := peekArgs[wire.FindArgs](m)
+		return inode.Ino(cmp.Or(args.Parent, args.Ino))
 	case wire.AskShare:
 		return inode.Ino(peekArgs[wire.ShareArgs](m).To)
 	case wire.AskTrashRestore, wire.AskTrashRestoreSome, wire.AskTrashPurge, wire.AskTrashPurgeSome:

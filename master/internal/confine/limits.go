@@ -87,6 +87,7 @@ var questionOperations = map[string]auth.Operations{
 	wire.AskCopyTree: auth.Snapshot, wire.AskDropCopy: auth.Snapshot | auth.Unlink | auth.Rmdir,
 	wire.AskSnapCreate: auth.Snapshot, wire.AskSnapRemove: auth.Snapshot, wire.AskSnapHold: auth.Snapshot,
 	wire.AskSnapPolicy: auth.Snapshot, wire.AskSnapDiff: auth.Readdir,
+	wire.AskFind: auth.Readdir, wire.AskDelete: auth.Readdir, // each removal is checked as a wire.Remove
 	wire.AskTrashRestore: auth.Move, wire.AskTrashRestoreSome: auth.Move,
 	wire.AskTrashPurge: auth.Unlink, wire.AskTrashPurgeSome: auth.Unlink,
 }

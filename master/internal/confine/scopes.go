@@ -131,6 +131,7 @@ var (
 	OfCompare   = asksAbout(func(a *wire.CompareArgs) []uint64 { return []uint64{a.Dir, a.Old} })
 	OfShare     = asksAbout(func(a *wire.ShareArgs) []uint64 { return []uint64{a.From, a.To} })
 	OfDrop      = asksAbout(func(a *wire.DropArgs) []uint64 { return []uint64{a.Parent} })
+	OfFind      = asksAbout(func(a *wire.FindArgs) []uint64 { return []uint64{a.Ino, a.Parent} })
 	OfSnaps     = asksAbout(func(a *wire.SnapArgs) []uint64 { return []uint64{a.Ino} })
 	OfQuota     = asksAbout(func(a *wire.QuotaArgs) []uint64 { return []uint64{a.Ino} })
 	OfTrashList = asksAbout(func(a *wire.TrashListArgs) []uint64 { return []uint64{a.Ino} })

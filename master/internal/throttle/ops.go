@@ -54,6 +54,18 @@ func (m *Manager) Hold(who Mount, kind wire.Kind, overtakes bool, serve func()) 
 	return true
 }
 
+// Charged counts operations that a request has made beyond its own, and reports whether the limit allows more now.
+func (m *Manager) Charged(who Mount, ops int) bool {
+	t := m.tenants[who.Credential]
+	if t == nil {
+		return true
+	}
+	for range ops {
+		m.pay(t, request{counts: true})
+	}
+	return t.opsWait(m.now()) == 0
+}
+
 // Held is how many requests of a mount wait.
 func (m *Manager) Held(who Mount) int {
 	if t := m.tenants[who.Credential]; t != nil {
