@@ -46,12 +46,14 @@ var toolQuestions = map[string]toolRow{
 	wire.AskCompare:   {answer: (*toolQuestion).compare, reach: inodeOnly, reads: true},
 	wire.AskGetGoal:   {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
 	wire.AskCount:     {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
+	wire.AskFind:      {answer: (*toolQuestion).find, reach: inodeOnly, reads: true},
 	wire.AskGetQuota:  {answer: (*toolQuestion).quota, reach: inodeOnly, reads: true},
 
 	wire.AskFileInfo:  {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
 	wire.AskDirInfo:   {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
 	wire.AskCheckFile: {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
 	wire.AskPaths:     {answer: (*toolQuestion).paths, reach: subtree, reads: true},
+	wire.AskDelete:    {answer: (*toolQuestion).find, reach: subtree},
 	wire.AskRepair:    {answer: (*toolQuestion).repair, reach: subtree},
 	wire.AskSetGoal:   {answer: (*toolQuestion).ofTree, reach: subtree},
 	wire.AskSet:       {answer: (*toolQuestion).ofTree, reach: subtree},
@@ -96,7 +98,9 @@ type toolQuestion struct {
 	f    *fileSystem
 	ctx  *transport.Request
 	ino  inode.Ino
+	open inode.Ino     // the same, or the directory that has Name
 	who  gofuse.Caller // whose process asks, says the kernel
+	mark uint16        // see mapCaller
 	sees confinement
 	had  state.ToolAnswer // the last answer to the same tool
 	now  state.ToolAnswer // what is to be kept of this one
@@ -120,14 +124,14 @@ func (f *fileSystem) Ioctl(cancel <-chan struct{}, in *gofuse.IoctlIn, inbuf []b
 	if err != nil {
 		return abi.StatusOf(err)
 	}
-	reply, err := f.answerTool(f.context(cancel, &in.InHeader), in.Caller, h, head, body)
+	reply, err := f.answerTool(f.context(cancel, &in.InHeader), &in.InHeader, h, head, body)
 	frame := wire.AppendToolReply(outbuf[:0], head.ID, reply, err)
 	clear(outbuf[len(frame):]) // all of it goes to the tool, and others' data was there
 	return gofuse.OK
 }
 
 // answerTool answers one frame of a tool.
-func (f *fileSystem) answerTool(ctx *transport.Request, who gofuse.Caller, h *handle, head wire.Header, body []byte) (*wire.ToolReply, error) {
+func (f *fileSystem) answerTool(ctx *transport.Request, in *gofuse.InHeader, h *handle, head wire.Header, body []byte) (*wire.ToolReply, error) {
 	last := h.tool.Of(head.ID)
 	if head.Kind == wire.KindToolMore {
 		var more wire.ToolMore
@@ -139,7 +143,10 @@ func (f *fileSystem) answerTool(ctx *transport.Request, who gofuse.Caller, h *ha
 		}
 		return wire.ToolPiece(last.JSON, more.From), nil
 	}
-	q := &toolQuestion{f: f, ctx: ctx, ino: h.Ino, who: who, had: last, now: state.ToolAnswer{ID: head.ID}}
+	q := &toolQuestion{
+		f: f, ctx: ctx, ino: h.Ino, open: h.Ino, who: in.Caller, mark: in.Padding,
+		had: last, now: state.ToolAnswer{ID: head.ID},
+	}
 	if err := wire.DecodeBody(head.Kind, body, &q.Tool); err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,6 +27,19 @@ func PointsOf(path string) (fsType string, points []string, err error) {
 		}
 	}
 	return at.fsType, points, err
+}
+
+// PointsBelow lists the mount points of any file system below a directory, which is given by its real path. It does not
+// touch them.
+func PointsBelow(dir string) (relative []string, err error) {
+	mounts, err := readMountInfo()
+	for _, m := range mounts {
+		if rest, ok := strings.CutPrefix(m.point, strings.TrimSuffix(dir, "/")+"/"); ok && rest != "" {
+			relative = append(relative, rest)
+		}
+	}
+	slices.Sort(relative)
+	return slices.Compact(relative), err
 }
 
 // ConnectionAt gives the kernel's number for the connection of the mount at dir, and the user who has mounted it. It

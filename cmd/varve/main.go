@@ -38,6 +38,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/quota"
 	"github.com/varvefs/varve/cmd/varve/internal/salvage"
+	"github.com/varvefs/varve/cmd/varve/internal/search"
 	"github.com/varvefs/varve/cmd/varve/internal/snap"
 	"github.com/varvefs/varve/cmd/varve/internal/ssdlogs"
 	"github.com/varvefs/varve/cmd/varve/internal/trash"
@@ -146,6 +147,7 @@ func root() *cobra.Command {
 	group(c, "Files and directories:",
 		classes.Command(), attrs.GoalCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.PathsCommand(), clone.Command(), clone.RemoveCommand())
+	group(c, "Find and remove files:", search.FindCommand(), search.RemoveCommand(), search.ExpireCommand())
 	group(c, "Trash, snapshots and backups:",
 		trash.Command(), attrs.TrashTimeCommand(), snap.Command(), mirrors.Command(), mirrors.SendCommand(), mirrors.ReceiveCommand())
 	group(c, "Move in from MooseFS:", mirrors.ImportCommand())

@@ -12,7 +12,7 @@ case "$1" in
   *) exit 0 ;;
 esac
 if [ "$1" != remove ] && [ -d /etc/systemd/system ]; then # what 'systemctl enable' has made
-  find /etc/systemd/system -type l -name 'varve-*.service' -delete
+  find /etc/systemd/system -type l \( -name 'varve-*.service' -o -name 'varve-*.timer' \) -delete
 fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true

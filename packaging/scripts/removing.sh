@@ -7,5 +7,6 @@ case "$1" in
   *) exit 0 ;;
 esac
 if [ -d /run/systemd/system ]; then
+  systemctl stop varve-expire.timer varve-expire.service || true
   systemctl stop varve-s3.service varve-mirror.service varve-master.service varve-metalogger.service varve-chunkd.service || true
 fi
