@@ -326,7 +326,7 @@ rekey: needs ; $(call gotest,$(FULL) VARVE_REKEY=1,15m,^TestKeyChangeOnManyHosts
 # Runs the tools as random users on random trees, against the ordinary commands on twins of them. A failure prints
 # how to replay it. VARVE_PROGRAM names another binary to test.
 twins: needs
-	VARVE_SEEDS=$(FROM)-$(TO) $(GOTEST) -count=1 -timeout 0 -run '^TestToolsAgainstCommands$$' ./test/suites/system
+	VARVE_SEEDS=$(FROM)-$(TO) $(GOTEST) -count=1 -timeout 0 -run '^Test(ToolsAgainstCommands|FindAgainstGNU)$$' ./test/suites/system
 
 # Tries the limits of docs/reference/limits.md across a failover and beside another tenant, and prints how long that has
 # waited. ROWS=locks tries some of them. It needs an idle machine with 4 GiB of free memory.
@@ -389,6 +389,12 @@ varve-locks:
 bench-mirror: build
 	@packaging/needs.sh fusermount3 ip rsync time
 	DIR=$(DIR) perf/mirror.sh $(BIN)
+
+# 'varve find' and 'varve rm' beside find and rm; as root. The script lists the settings for its sizes.
+.PHONY: bench-find
+bench-find: build
+	@packaging/needs.sh fusermount3 ip /usr/bin/python3
+	DIR=$(DIR) perf/find.sh $(BIN)
 
 # 'varve import' beside rsync from a real MooseFS 3; as root. The script lists the settings for its sizes.
 .PHONY: bench-import

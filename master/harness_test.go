@@ -208,8 +208,8 @@ func (mt *mount) serve(_ *link.Conn, r *link.Request) {
 		mt.asked <- r
 		return
 	}
-	if r.Kind == wire.KindPing {
-		r.Fail(status.Unsupported) // as mounts do
+	if r.Kind == wire.KindPing || r.Kind == wire.KindThrottle {
+		r.Fail(status.Unsupported) // as mounts do with a ping; the master takes any answer to limits
 		r.Free()
 		return
 	}

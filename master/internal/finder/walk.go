@@ -23,15 +23,15 @@ const (
 	partBytes = 512 << 10
 	// attrBytes is about what a wire.FindAttr takes there.
 	attrBytes = 160
-	// MaxDepth bounds the position, which each step checks.
-	MaxDepth = 4096
+	// maxDepth bounds the position, which each step checks.
+	maxDepth = 4096
 	// maxMounts is more than a tool can send.
 	maxMounts = 1024
 )
 
 var (
 	errMoved   = status.Errorf(status.Stale, "it was moved during the search, which has left it unfinished")
-	errTooDeep = status.Limitf(status.NameTooLong, "a search enters at most %d levels; begin further down", MaxDepth)
+	errTooDeep = status.Limitf(status.NameTooLong, "a search enters at most %d levels; begin further down", maxDepth)
 )
 
 // Host is the tree as the user's mount shows it, and the loop, during one request.
@@ -112,7 +112,7 @@ func Delete(h Host, args *wire.FindArgs, answer func(*wire.FindReply, error)) {
 func (w *walk) start() {
 	args := w.args
 	var err error
-	if w.tests, err = newTests(args); err == nil && (len(args.Mounts) > maxMounts || len(args.From) > MaxDepth ||
+	if w.tests, err = newTests(args); err == nil && (len(args.Mounts) > maxMounts || len(args.From) > maxDepth ||
 		len(args.From) > 0 && args.From[0].Ino != args.Ino || len(args.Name) > inode.NameMax) {
 		err = status.Errorf(status.Invalid, "no search has this position")
 	}
@@ -302,7 +302,7 @@ func (w *walk) enter(parent *dir, place wire.FindPlace) {
 	switch {
 	case !w.host.Permits(d.ino(), inode.MayRead):
 		w.fail(parent, d.Name, status.Access)
-	case d.depth == MaxDepth:
+	case d.depth == maxDepth:
 		w.fail(parent, d.Name, errTooDeep)
 	default:
 		d.searchable = w.host.Permits(d.ino(), inode.MayExec)

@@ -30,16 +30,7 @@ import (
 //
 // Every third tree is for the trash. VARVE_SEEDS=FROM-TO chooses the trees, VARVE_PROGRAM another binary.
 func TestToolsAgainstCommands(t *testing.T) {
-	trees := slices.Collect(seeds.Of(t, seeds.Count(12, 36)))
-	if text := os.Getenv("VARVE_SEEDS"); text != "" {
-		var from, to uint64
-		if _, err := fmt.Sscanf(text, "%d-%d", &from, &to); err != nil {
-			t.Fatalf("VARVE_SEEDS: want FROM-TO: %v", err)
-		}
-		for trees = nil; from <= to; from++ {
-			trees = append(trees, from)
-		}
-	}
+	trees := twinSeeds(t, seeds.Count(12, 36))
 	c := start(t, "--servers", "1", "--goal", "1", "--sync", "quorum")
 	ground := newTwinGround(c)
 	t.Run("seed", func(t *testing.T) {
@@ -54,6 +45,21 @@ func TestToolsAgainstCommands(t *testing.T) {
 			})
 		}
 	})
+}
+
+// twinSeeds returns n seeds, or those of VARVE_SEEDS.
+func twinSeeds(t *testing.T, n int) []uint64 {
+	trees := slices.Collect(seeds.Of(t, n))
+	if text := os.Getenv("VARVE_SEEDS"); text != "" {
+		var from, to uint64
+		if _, err := fmt.Sscanf(text, "%d-%d", &from, &to); err != nil {
+			t.Fatalf("VARVE_SEEDS: want FROM-TO: %v", err)
+		}
+		for trees = nil; from <= to; from++ {
+			trees = append(trees, from)
+		}
+	}
+	return trees
 }
 
 // TestCloneInheritsGroups merges files of a group that the user is not in with directories of which some are setgid.
@@ -93,7 +99,8 @@ type twinGround struct {
 
 var twinDirs = [2]string{"tool", "commands"}
 
-func newTwinGround(c *cluster) *twinGround {
+// connectTwinGround makes a ground without mounts of its own.
+func connectTwinGround(c *cluster) *twinGround {
 	t, g := c.t, &twinGround{c: c, names: c.t.TempDir()}
 	must := (&twin{t: t}).must
 	c.openToUsers()
@@ -106,6 +113,13 @@ func newTwinGround(c *cluster) *twinGround {
 	g.direct, err = client.Connect(t.Context(), client.Config{Masters: settings.Cluster.Masters, Key: key, Host: "test"})
 	must(err)
 	t.Cleanup(func() { must(g.direct.Close(context.Background())) })
+	return g
+}
+
+func newTwinGround(c *cluster) *twinGround {
+	t, g, must := c.t, connectTwinGround(c), c.must
+	settings, err := conf.Load(c.Config(), nil)
+	must(err)
 	for i, dir := range twinDirs {
 		must(os.Mkdir(filepath.Join(c.mnt, dir), 0o755))
 		g.mounts[i] = t.TempDir()

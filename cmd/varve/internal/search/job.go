@@ -149,12 +149,16 @@ func (j *job) fail(t *tally, path, why string) {
 // summarise says what was removed, and how it comes back.
 func (j *job) summarise(t *tally) {
 	line := fmt.Sprintf("%s: removed %s", output.Printable(j.path), names(t.removed))
-	if t.removed > 0 && !j.args.Permanent {
+	if t.removed > 0 {
+		undo := "; to undo"
+		if j.args.Permanent {
+			undo = "; for those that the trash has kept"
+		}
 		since := "--since " + time.Unix(0, t.began).Format("2006-01-02T15:04:05.000Z07:00") + " "
 		if t.topGone {
 			since = ""
 		}
-		line += "; to undo: varve trash restore " + since + quote(j.path)
+		line += undo + ": varve trash restore " + since + quote(j.path)
 	}
 	if j.format == silent {
 		fmt.Println(line)

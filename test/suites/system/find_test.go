@@ -1,0 +1,75 @@
+package system
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// TestFindAndRemove has the cases of 'varve find', 'rm' and 'expire' that random trees do not.
+func TestFindAndRemove(t *testing.T) {
+	c := start(t, "--servers", "1", "--goal", "1", "--sync", "quorum")
+	words := fmt.Sprintf(`O=%s T=%s
+		same() { diff <(sort) <(printf '%%s\n' "$@" | sort); }
+		old() { touch -h -d '-10 days' "$@"; }
+		`, c.second(), t.TempDir())
+	for name, script := range map[string]string{
+		"writes that the master has not seen": `
+			echo 1 >idle; echo 1 >own; echo 1 >written; echo 1 >touched; echo 1 >aged; old idle own written touched; sync .
+			here=$O${PWD#$M}
+			exec 3>>own 4>>$here/written 5>>$here/touched
+			echo more >&3; echo more >&4; touch $here/touched; old $here/aged; mkdir $here/new
+			varve find . --size +2c --type f | same ./own ./written
+			varve find . --mtime +5 --delete --print | same ./idle ./aged
+			ls $here | same new own touched written`,
+		"an open file and other caches": `
+			mkdir -p d/e; echo text >d/e/f; here=$O${PWD#$M}; ls -lR $here >/dev/null
+			exec 3<$here/d/e/f
+			varve trashtime set -r 0 d
+			fails varve rm -r d 2>$T/err; grep -e --allow-permanent $T/err; test -f d/e/f
+			varve rm -r --allow-permanent d
+			fails stat $here/d/e/f; fails stat d; grep text <&3
+			mkdir $here/d; test -d d`,
+		"mount points": `
+			mkdir -p d/tmp d/bind other; touch d/tmp/hidden d/bind/hidden d/f other/shown
+			unshare --mount bash -euo pipefail -c "$(declare -f varve same fails)"'
+				mount -t tmpfs none d/tmp; mount --bind other d/bind; touch d/tmp/foreign
+				varve find d --xdev | same d d/f d/tmp d/bind
+				fails varve find d; fails varve rm -r d
+				ls d/tmp d/bind | same d/bind: shown "" d/tmp: foreign
+				mount -o remount,bind,ro d/bind; fails varve rm d/bind/shown; fails varve find d/bind --delete'
+			find . -type f | same ./d/tmp/hidden ./d/bind/hidden ./other/shown`,
+		"symbolic links": `
+			mkdir d e; touch d/f; ln -s d link; ln -s ../d e/link
+			varve find link | same link; varve find link/ | same link/ link/f
+			fails varve rm -r link/; fails varve rm -r .; fails varve rm -r d/..; fails varve rm d; fails varve rm absent
+			varve rm -rf link e absent; find . | same . ./d ./d/f`,
+		"snapshots, classes and the trash": `
+			mkdir -p d/e; touch d/e/f d/g; varve goal set 2 d/g; varve snap create d one
+			varve find d --class 2 | same d/g
+			varve find d --class 2 --json | grep '^{"path":"d/g","type":"f","size":0,"mode":"06..",.*"class":"2"}$'
+			fails varve find d --class none
+			fails varve rm -r d/.snapshot/one/e; fails varve rm -r d
+			varve find d/.snapshot | same $(find d/.snapshot); varve find d/.snapshot --name f | same d/.snapshot/one/e/f
+			trash=$M/.trash${PWD#$M}
+			varve find $trash --type f | same $trash/d/e/f $trash/d/g; fails varve rm -r $trash/d; test -f $trash/d/g`,
+		"expiry": `
+			mkdir -p 'a b'/{empty,full,keep} mine; touch 'a b'/{full/{old,new},keep/old} mine/old $T/old; ln -s mine link
+			old 'a b'/*/old 'a b'/* 'a b' mine/old $T/old
+			echo "'$PWD/a b' --mtime +7 --exclude keep # a comment" >$T/rules
+			{ cat $T/rules; echo "--name '*.tmp'"; } >$T/wrapped; fails varve expire $T/wrapped
+			varve expire --dry-run $T/rules | grep full/old; test -f 'a b/full/old'
+			{ echo "$T --mtime +7"; echo "$PWD/link/. --mtime +7"; echo "$PWD/absent --mtime +7"; cat $T/rules; } >$T/more
+			fails varve expire $T/more; test -f $T/old
+			find . | same . './a b'{,/full,/full/new,/keep,/keep/old} ./mine ./mine/old ./link
+			varve expire $T/rules | grep 'removed 0 names'`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, dir := *c, strings.NewReplacer(" ", "-", ",", "").Replace(name)
+			c.t = t
+			c.must(os.Mkdir(c.mnt+"/"+dir, 0o755))
+			c.tools(words + "cd " + dir + script)
+		})
+	}
+}
