@@ -41,9 +41,9 @@ func Parse(text string, now time.Time, end bool) (time.Time, error) {
 		if !strings.Contains(m.layout, "02") {
 			_, month, day = now.Date()
 		}
-		t = time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), 0, t.Location())
+		t = time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), t.Location())
 		if end {
-			t = t.Add(m.lasts)
+			t = t.Truncate(time.Second).Add(m.lasts)
 		}
 		return t, nil
 	}
