@@ -24,7 +24,7 @@ import (
 
 // TestFindAgainstGNU builds each random tree twice. Random users search it with 'varve find' and with GNU find, which
 // must print the same. Then they remove with Varve's commands in one tree and with GNU's in the other, which must leave
-// the same. Every other tree is used through a credential for a subdirectory, and every fiftieth also across failovers.
+// the same. Odd seeds go through a credential for a subdirectory, and every tenth of those also across failovers.
 func TestFindAgainstGNU(t *testing.T) {
 	needTool(t, "find", "rm")
 	c := start(t, "--ha", "--servers", "1", "--goal", "1", "--sync", "quorum")
@@ -34,21 +34,17 @@ func TestFindAgainstGNU(t *testing.T) {
 	tenant := filepath.Join(t.TempDir(), "tenant")
 	c.sh(fmt.Sprintf("mkdir %[1]s; %[2]s mount --credential %[3]s --state %[4]s %[1]s", tenant, program, file, t.TempDir()))
 	t.Cleanup(func() { c.unmount(tenant) })
-	for i, seed := range twinSeeds(t, seeds.Count(3, 60)) {
+	for _, seed := range twinSeeds(t, seeds.Count(2, 60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			x := findTrial{ground.trial(t, seed)}
-			mount := [2]string{c.mnt + "/tenant", tenant}[seed%2]
-			if i%50 == 0 {
-				mount = tenant
-			}
-			began := time.Now()
+			mount, began := [2]string{c.mnt + "/tenant", tenant}[seed%2], time.Now()
 			for i, w := range []*twin{x.tool, x.commands} {
 				name := filepath.Join(twinDirs[i], fmt.Sprint(seed))
 				w.top, w.work = filepath.Join(c.mnt, "tenant", name), filepath.Join(mount, name)
 				w.buildForFind(began)
 			}
 			x.story = []string{fmt.Sprintf("VARVE_SEEDS=%[1]d-%[1]d, through %s", seed, mount)}
-			if i%50 == 0 {
+			if seed%20 == 1 {
 				x.acrossFailovers()
 			}
 			for range 12 {
@@ -168,6 +164,9 @@ func (x findTrial) draw(most int) query {
 		if tests[i][0] == "atime" { // GNU find moves that of directories
 			q.tests = append(slices.DeleteFunc(q.tests, func(t [2]string) bool { return t[0] == "type" }), [2]string{"type", "f"})
 		}
+		if strings.Contains(tests[i][1], "??") { // glibc would also match the two bytes of one character
+			q.locale = "LC_ALL=C"
+		}
 		q.tests = append(q.tests, tests[i])
 	}
 	return q
@@ -256,18 +255,23 @@ func (x findTrial) stop(format string, args ...any) {
 // acrossFailovers kills the leader in the middle of a search, which a full pipe holds up, and of a removal, which the
 // credential's limit holds up.
 func (x findTrial) acrossFailovers() {
-	c, deep := x.ground.c, "old"+strings.Repeat("/"+strings.Repeat("n", 250), 12)
+	c, deep := x.ground.c, "old"+strings.Repeat("/"+strings.Repeat("n", 250), 15)
 	x.user = ann
 	for _, w := range []*twin{x.tool, x.commands} {
 		r, old := rand.New(rand.NewPCG(1, 1)), time.Now().Add(-50*time.Hour)
-		for i := range 200 {
-			path := w.at(fmt.Sprintf("%s/%d/%d", deep, i/20, i))
-			w.must(os.MkdirAll(filepath.Dir(path), 0o777))
-			w.must(os.WriteFile(path, nil, 0o666))
-			if i < 100 || r.IntN(8) > 0 {
-				w.must(os.Chtimes(path, old, old))
+		w.must(os.MkdirAll(w.at(deep), 0o777))
+		dir, err := os.OpenRoot(w.at(deep))
+		w.must(err)
+		for i := range 150 {
+			if i%15 == 0 {
+				w.must(dir.Mkdir(fmt.Sprint(i/15), 0o777))
+			}
+			path := fmt.Sprintf("%d/%d", i/15, i)
+			if w.must(dir.WriteFile(path, nil, 0o666)); i < 75 || r.IntN(8) > 0 {
+				w.must(dir.Chtimes(path, old, old))
 			}
 		}
+		w.must(dir.Close())
 		w.run(superuser, "find", w.at("old"), "-type", "d", "-exec", "sh", "-c", `chmod 777 "$@"; touch -d '-50 hours' "$@"`, "sh", "{}", "+")
 	}
 	failOver := func(args []string, begun func(*bufio.Reader), then func()) outcome {
@@ -298,7 +302,7 @@ func (x findTrial) acrossFailovers() {
 	got = failOver(q.command(x.tool, "--", "old", "delete"), func(*bufio.Reader) {
 		c.until(time.Minute, "the removal has begun", func() bool {
 			left, _ := os.ReadDir(x.tool.at(deep + "/9"))
-			return len(left) < 15
+			return len(left) < 10
 		})
 	}, func() {
 		c.until(time.Minute, "the next leader lifts the limit", func() bool {

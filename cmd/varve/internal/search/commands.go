@@ -85,11 +85,17 @@ func RemoveCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, paths []string) error {
 		var errs []error
 		for _, path := range paths {
-			switch err := checkRemovable(path, *recursive); {
-			case err == nil && c.Context().Err() == nil:
-				errs = append(errs, (&job{path: path, args: all.args, deletes: true}).run(c.Context()))
-			case err != nil && (!*force || !errors.Is(err, fs.ErrNotExist)):
-				errs = append(errs, fmt.Errorf("%s: %w", output.Printable(path), err))
+			err := checkRemovable(path, *recursive)
+			if *force && errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			if err != nil {
+				err = fmt.Errorf("%s: %w", output.Printable(path), err)
+			} else {
+				err = (&job{path: path, args: all.args, deletes: true}).run(c.Context())
+			}
+			if errs = append(errs, err); errors.Is(err, errInterrupted) {
+				break
 			}
 		}
 		return errors.Join(errs...)

@@ -45,8 +45,9 @@ removed. varve-expire.timer runs this once a day.
 			if j.deletes = !*dry; *dry {
 				j.format = lines
 			}
-			if c.Context().Err() == nil {
-				errs = append(errs, j.run(c.Context()))
+			err := j.run(c.Context())
+			if errs = append(errs, err); errors.Is(err, errInterrupted) {
+				break
 			}
 		}
 		return errors.Join(errs...)

@@ -22,6 +22,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+var errInterrupted = errors.New("interrupted")
+
 // job is one search, or one removal, below a path.
 type job struct {
 	path    string // as it was given
@@ -46,10 +48,10 @@ func (j *job) run(ctx context.Context) error {
 	var t tally
 	err := j.search(ctx, &t)
 	switch {
-	case ctx.Err() != nil && j.deletes:
-		err = errors.New("interrupted; some more may have been removed, and the same command goes on with the rest")
-	case ctx.Err() != nil:
-		err = errors.New("interrupted")
+	case err != nil && ctx.Err() != nil && j.deletes:
+		err = fmt.Errorf("%w; some more may have been removed, and the same command goes on with the rest", errInterrupted)
+	case err != nil && ctx.Err() != nil:
+		err = errInterrupted
 	case strings.HasPrefix(status.DetailOf(err), "question ") && errors.Is(err, status.Unsupported):
 		err = errors.New("the mount is of an earlier version, which cannot search a tree; run 'varve mount --reload' on it")
 	case errors.Is(err, status.Unsupported):
