@@ -29,12 +29,20 @@ func (mt *mount) part(what string, args *wire.FindArgs) (r wire.FindReply) {
 	return r
 }
 
-// search adds up all parts.
-func (mt *mount) search(what string, args wire.FindArgs) (sum wire.FindReply) {
+// searched is the sum of all parts of a search.
+type searched struct {
+	Paths    []string
+	Failures []wire.FindFailure
+}
+
+func (mt *mount) search(what string, args wire.FindArgs) (sum searched) {
 	mt.t.Helper()
 	for first := true; first || len(args.From) > 0; first = false {
 		r := mt.part(what, &args)
-		sum.Paths, sum.Failures = append(sum.Paths, r.Paths...), append(sum.Failures, r.Failures...)
+		for dir, name := range r.Paths() {
+			sum.Paths = append(sum.Paths, dir+name)
+		}
+		sum.Failures = append(sum.Failures, r.Failures...)
 	}
 	slices.Sort(sum.Paths)
 	return sum

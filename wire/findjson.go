@@ -1,6 +1,11 @@
 package wire
 
-import "github.com/varvefs/varve/inode"
+import (
+	"iter"
+	"strings"
+
+	"github.com/varvefs/varve/inode"
+)
 
 // Questions that search a tree. Each is answered in parts: the next one begins where FindReply.Rest says. The master
 // keeps nothing between two parts, and any part may be repeated.
@@ -91,8 +96,8 @@ type FindPlace struct {
 
 // FindReply is one part of a search. Its paths begin at the top.
 type FindReply struct {
-	Paths    []string      `json:"paths,omitempty"`
-	Attrs    []FindAttr    `json:"attrs,omitempty"` // one for each path
+	Found    []FindNames   `json:"found,omitempty"`
+	Attrs    []FindAttr    `json:"attrs,omitempty"` // one for each name
 	Failures []FindFailure `json:"failures,omitempty"`
 	Mounts   []string      `json:"mounts,omitempty"` // those that the search would have entered
 
@@ -106,6 +111,26 @@ type FindReply struct {
 	Time int64 `json:"time"`
 
 	Rest []FindPlace `json:"rest,omitempty"` // the top first; empty: the search has ended
+}
+
+// FindNames are names that were found in a row in one directory. They are one string, which JSON passes many times
+// faster than a list.
+type FindNames struct {
+	Dir   string `json:"dir"`   // its path with a slash at the end, or "" for the top
+	Names string `json:"names"` // with slashes between them. That of the top itself is empty
+}
+
+// Paths yields what was found: the two halves of each path.
+func (r *FindReply) Paths() iter.Seq2[string, string] {
+	return func(yield func(dir, name string) bool) {
+		for _, row := range r.Found {
+			for name := range strings.SplitSeq(row.Names, "/") {
+				if !yield(row.Dir, name) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // FindFailure is a path that could not be searched or removed.

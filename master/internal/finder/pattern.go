@@ -12,10 +12,15 @@ type pattern struct {
 	bytes glob
 	runes *glob // nil: the locale or the pattern is not UTF-8
 	name  []rune
+	// suffix is the plain text at its end. It rules out most names at little cost.
+	suffix string
 }
 
 func newPattern(text string, fold, inUTF8 bool) *pattern {
 	p := &pattern{bytes: compile(appendBytes(nil, text), fold, unicode.MaxASCII)}
+	if !fold && !strings.Contains(text, `\`) {
+		p.suffix = text[strings.LastIndexAny(text, "*?]")+1:]
+	}
 	if inUTF8 && utf8.ValidString(text) {
 		p.runes = new(compile([]rune(text), fold, unicode.MaxRune))
 	}
@@ -24,6 +29,9 @@ func newPattern(text string, fold, inUTF8 bool) *pattern {
 
 // matches goes by bytes if the name is not UTF-8.
 func (p *pattern) matches(name string) bool {
+	if !strings.HasSuffix(name, p.suffix) {
+		return false
+	}
 	if p.runes == nil || !utf8.ValidString(name) {
 		p.name = appendBytes(p.name[:0], name)
 		return p.bytes.matches(p.name)

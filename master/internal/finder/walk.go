@@ -91,7 +91,9 @@ type walk struct {
 	err     error
 	waiting *wait.Group // that of the present step
 	reply   wire.FindReply
-	bytes   int // of the reply
+	bytes   int    // of the reply
+	row     *dir   // of the last wire.FindNames
+	names   []byte // for that
 	buffer  []byte
 
 	deletes  bool
@@ -157,6 +159,7 @@ func (w *walk) step() {
 	case w.err != nil:
 		w.answer(nil, w.err)
 	default:
+		w.endRow()
 		w.reply.Rest = make([]wire.FindPlace, w.at.depth+1)
 		for d := w.at; d.depth >= 0; d = d.parent {
 			w.reply.Rest[d.depth] = d.FindPlace
@@ -316,11 +319,34 @@ func (w *walk) found(d *dir, name string, a *wire.FindAttr) {
 	if !w.args.Paths {
 		return
 	}
-	w.reply.Paths = append(w.reply.Paths, w.pathOf(d, name))
-	if w.args.Attrs {
-		w.reply.Attrs = append(w.reply.Attrs, *a)
-		w.bytes += attrBytes
+	if d.depth < 0 {
+		name = ""
 	}
+	if d == w.row {
+		w.names = append(w.names, '/')
+	} else {
+		w.endRow()
+		w.row, w.reply.Found = d, append(w.reply.Found, wire.FindNames{Dir: w.pathOf(d, "")})
+		w.grow(len(`{"dir":"","names":""},`))
+	}
+	w.names = append(w.names, name...)
+	if w.grow(len(name) + 1); w.args.Attrs {
+		w.reply.Attrs = append(w.reply.Attrs, *a)
+		w.grow(attrBytes)
+	}
+}
+
+// endRow completes the last wire.FindNames.
+func (w *walk) endRow() {
+	if w.row != nil {
+		w.reply.Found[len(w.reply.Found)-1].Names, w.names = string(w.names), w.names[:0]
+	}
+}
+
+// grow counts bytes of the reply, and ends the part when that is full.
+func (w *walk) grow(bytes int) {
+	w.bytes += bytes
+	w.over = w.over || w.bytes >= partBytes
 }
 
 // fail reports a name that stays in d.
@@ -335,14 +361,13 @@ func (w *walk) report(d *dir, name string, err error) {
 		f.Error = err.Error()
 	}
 	w.reply.Failures = append(w.reply.Failures, f)
-	w.bytes += len(f.Error)
+	w.grow(len(f.Error))
 }
 
-// pathOf makes a path for the reply, and ends the part when that is full.
+// pathOf makes a path for the reply.
 func (w *walk) pathOf(d *dir, name string) string {
 	w.buffer = appendPath(w.buffer[:0], d, name)
-	w.bytes += len(w.buffer) + len(`"",`)
-	w.over = w.over || w.bytes >= partBytes
+	w.grow(len(w.buffer))
 	return string(w.buffer)
 }
 

@@ -1,7 +1,6 @@
 package finder
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -39,10 +38,10 @@ func TestDeepTree(t *testing.T) {
 	var parts, found, failed int
 	for ; parts == 0 || len(args.From) > 0; parts++ {
 		Find(tree, &args, func(r *wire.FindReply, err error) {
-			if err != nil || len(strings.Join(r.Paths, "")) > partBytes+2*maxDepth {
+			if err != nil || len(r.Found) > partBytes/maxDepth {
 				t.Fatalf("a part that is too long, or %v", err)
 			}
-			args.From, found, failed = r.Rest, found+len(r.Paths), failed+len(r.Failures)
+			args.From, found, failed = r.Rest, found+len(r.Found), failed+len(r.Failures)
 		})
 		for ; len(tree.posted) > 0; tree.posted = tree.posted[1:] {
 			tree.posted[0]()

@@ -136,7 +136,7 @@ func (j *job) count(t *tally, r *wire.FindReply) {
 		t.removed, t.topGone = t.removed+1, true
 	} else {
 		j.fail(t, "", err.Error())
-		r.Paths = slices.DeleteFunc(r.Paths, func(path string) bool { return path == "" }) // it is the last
+		r.Found = r.Found[:max(len(r.Found)-1, 0)] // it is the last
 	}
 }
 

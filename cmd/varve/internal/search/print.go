@@ -65,19 +65,25 @@ func newPrinter(f format, top string) *printer {
 }
 
 func (p *printer) print(r *wire.FindReply) error {
-	for i, path := range r.Paths {
-		// The writer keeps its first error for Flush.
-		switch path = join(p.top, path); {
+	attrs, above := r.Attrs, strings.TrimSuffix(p.top, "/")+"/"
+	for dir, name := range r.Paths() {
+		path := append(append(append(p.out.AvailableBuffer(), above...), dir...), name...)
+		if name == "" {
+			path = append(path[:0], p.top...)
+		}
+		var err error
+		switch {
 		case p.format == jsonLines:
-			if err := json.NewEncoder(p.out).Encode(recordOf(path, &r.Attrs[i])); err != nil {
-				return err
-			}
+			err, attrs = json.NewEncoder(p.out).Encode(recordOf(string(path), &attrs[0])), attrs[1:]
 		case p.format == zeroes:
-			_, _ = p.out.WriteString(path + "\x00")
+			_, err = p.out.Write(append(path, 0))
 		case p.terminal:
-			_, _ = p.out.WriteString(output.Printable(path) + "\n")
+			_, err = fmt.Fprintln(p.out, output.Printable(string(path)))
 		default:
-			_, _ = p.out.WriteString(path + "\n")
+			_, err = p.out.Write(append(path, '\n'))
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return p.out.Flush()
