@@ -55,7 +55,7 @@ row none 0 sleep 5
 row '`varve find`' "$FILES" "$varve" find m/large
 row "\`varve find --name '*.log'\`" "$FILES" "$varve" find m/large --name '*.log'
 row '`varve find --size +1G --mtime +30`' "$FILES" "$varve" find m/large --size +1G --mtime +30
-row '`varve find --json`' "$REMOVED" "$varve" find m/ours --json
+row '`varve find --json`' "$GNU" "$varve" find m/gnu --json
 row '`find -size +1G -mtime +30`' "$GNU" find m/gnu -size +1G -mtime +30
 row '`varve rm -r`' "$REMOVED" "$varve" rm -r m/ours
 row '`rm -rf`' "$GNU" rm -rf m/gnu
