@@ -96,11 +96,11 @@ func (h *search) Overdue() bool { return h.l.now.Sub(h.began) > treePart }
 func (h *search) Post(f func()) { h.host.Post(f) }
 
 func (h *search) Charge() bool {
+	ops := 1
 	if !h.paid {
-		h.paid = true
-		return h.l.throttle.Charged(h.q.s.forThrottle(), 0)
+		h.paid, ops = true, 0
 	}
-	return h.l.throttle.Charged(h.q.s.forThrottle(), 1)
+	return h.l.throttle.Charged(h.q.s.forThrottle(), ops)
 }
 
 // hides reports whether a listing leaves a name out.
