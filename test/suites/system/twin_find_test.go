@@ -24,17 +24,20 @@ import (
 
 // TestFindAgainstGNU builds each random tree twice. Random users search it with 'varve find' and with GNU find, which
 // must print the same. Then they remove with Varve's commands in one tree and with GNU's in the other, which must leave
-// the same. Odd seeds go through a credential for a subdirectory, and every tenth of those also across failovers.
+// the same. Odd seeds go through a credential for a subdirectory. In 'make twins' and in a soak every tenth of those
+// also goes across failovers.
 func TestFindAgainstGNU(t *testing.T) {
 	needTool(t, "find", "rm")
-	c := start(t, "--ha", "--servers", "1", "--goal", "1", "--sync", "quorum")
+	trees := twinSeeds(t, seeds.Count(2, 60))
+	failovers := len(trees) > 2 || os.Getenv("VARVE_SEEDS") != "" || seeds.Replay()
+	c := start(t, fmt.Sprint("--ha=", failovers), "--servers", "1", "--goal", "1", "--sync", "quorum")
 	ground, file := connectTwinGround(c), filepath.Join(t.TempDir(), "credential")
 	c.must(os.Mkdir(c.mnt+"/tenant", 0o755))
 	c.varve("client", "add", "tenant", "--path", "/tenant", "--out", file)
 	tenant := filepath.Join(t.TempDir(), "tenant")
 	c.sh(fmt.Sprintf("mkdir %[1]s; %[2]s mount --credential %[3]s --state %[4]s %[1]s", tenant, program, file, t.TempDir()))
 	t.Cleanup(func() { c.unmount(tenant) })
-	for _, seed := range twinSeeds(t, seeds.Count(2, 60)) {
+	for _, seed := range trees {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			x := findTrial{ground.trial(t, seed)}
 			mount, began := [2]string{c.mnt + "/tenant", tenant}[seed%2], time.Now()
@@ -44,7 +47,7 @@ func TestFindAgainstGNU(t *testing.T) {
 				w.buildForFind(began)
 			}
 			x.story = []string{fmt.Sprintf("VARVE_SEEDS=%[1]d-%[1]d, through %s", seed, mount)}
-			if seed%20 == 1 {
+			if failovers && seed%20 == 1 {
 				x.acrossFailovers()
 			}
 			for range 12 {
