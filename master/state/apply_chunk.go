@@ -145,6 +145,7 @@ func (o *LeaseDrop) apply(s *State, e *Entry, r *Result) {
 	if o.Version != 0 {
 		s.setVersion(c, uint32(o.Version))
 		s.setFilled(c, chunkPages) // nobody can tell: rather too much than nothing
+		s.observer.written(owner)
 	}
 	s.unlease(c)
 	switch {
@@ -294,6 +295,7 @@ func (f *CommitFile) end(s *State, slot uint32, session uint64, r *Result) {
 			s.setVersion(c, l.min)
 		} else {
 			ClassesOf(s).written(slot)
+			s.observer.written(slot)
 			s.setFilled(c, chunkPages) // unless fill knows better: earlier versions of varve do not tell
 		}
 		s.unlease(c)

@@ -35,7 +35,8 @@
 //
 // Removed files are kept in a second tree, the trash (trash.go).
 //
-// Storage classes are in class*.go, read-only snapshots in snap*.go, mirrors in mirror*.go.
+// Storage classes are in class*.go, read-only snapshots in snap*.go, mirrors in mirror*.go. observer.go reports
+// changes by path, for the feed of changes.
 //
 // Each directory carries a tally, per class, of all that is below it. An inode
 // with several names counts once, where its first name is; when that goes,

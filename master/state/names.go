@@ -115,6 +115,7 @@ func (s *State) addName(parent, child uint32, name string) {
 	if n.name == 0 {
 		n.name = edge
 		s.move(child, 0, parent)
+		s.observer.added(edge)
 		return
 	}
 	if n.flags&manyNames == 0 {
@@ -128,6 +129,7 @@ func (s *State) addName(parent, child uint32, name string) {
 	first := s.links.mut(n.name)
 	*s.links.mut(l) = linkRec{edge: edge, next: first.next}
 	first.next = l
+	s.observer.added(edge)
 }
 
 // enter puts an edge behind all others of its directory.
@@ -157,6 +159,7 @@ func (s *State) freeEdge(edge uint32) {
 
 // dropName takes a name from its inode. Link counts and times are the caller's.
 func (s *State) dropName(edge uint32) {
+	s.observer.dropping(edge)
 	SnapsOf(s).keepName(edge)
 	e := *s.edges.at(edge)
 	s.freeEdge(edge)
@@ -189,6 +192,7 @@ func (s *State) dropName(edge uint32) {
 // moveName gives an edge another directory and name. In the same directory it
 // keeps its place. Link counts and times are the caller's.
 func (s *State) moveName(edge, parent uint32, name string) {
+	from := s.observer.moving(edge)
 	s.mounts.outages.noteChange(s.edges.at(edge).child)
 	SnapsOf(s).keepName(edge)
 	e := *s.edges.at(edge)
@@ -207,10 +211,12 @@ func (s *State) moveName(edge, parent uint32, name string) {
 	m.parent, m.name, m.length, m.tag = parent, put(&s.blobs, name), uint8(len(name)), edgeTag(h)
 	s.names.insert(edgeChain{s}, edge, h)
 	s.toggleName(edge)
+	s.observer.moved(from, edge)
 }
 
 // swapNames lets two edges name each other's inode.
 func (s *State) swapNames(a, b uint32) {
+	wasA, wasB := s.observer.moving(a), s.observer.moving(b)
 	SnapsOf(s).keepName(a)
 	SnapsOf(s).keepName(b)
 	ea, eb := *s.edges.at(a), *s.edges.at(b)
@@ -224,6 +230,7 @@ func (s *State) swapNames(a, b uint32) {
 	s.replaceName(eb.child, b, a)
 	s.setChild(a, eb.child)
 	s.setChild(b, ea.child)
+	s.observer.exchanged(wasA, wasB, a, b)
 }
 
 // setChild lets an edge name another inode.

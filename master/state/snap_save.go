@@ -29,6 +29,7 @@ func (t Snaps) born(slot uint32) {
 // save makes a version of an inode if a snapshot has it as it is. It stamps also while all snapshots are removed
 // ones: else the way up from their versions could lead through directories as they are today, and in a circle.
 func (t Snaps) save(slot uint32) {
+	t.s.observer.editing(slot)
 	b := &t.s.snaps
 	if len(b.list) == 0 {
 		return

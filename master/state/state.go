@@ -69,6 +69,7 @@ type State struct {
 	incomplete  []incompleteCopy // the latest; in no image
 	copying     *copying         // a snapshot that is being made, nil: there is none
 	nameWatcher func(dir inode.Ino, name []byte)
+	observer    *Observer // while that applies an entry
 }
 
 // header is the part of a State that is a handful of numbers.

@@ -170,6 +170,7 @@ func (t Trash) restore(x, to uint32, name string, sel Selection, by restorer, r 
 
 func (t Trash) restoreFile(x, to uint32, name string, r *Result) uint32 {
 	s, file, from, edge := t.s, t.at(x).inode, t.at(x).dir, t.edge(x)
+	s.observer.restoring()
 	if t.at(x).role == RemovedLink {
 		file = t.relink(x, to, name, r)
 	} else {
@@ -187,6 +188,7 @@ func (t Trash) restoreFile(x, to uint32, name string, r *Result) uint32 {
 func (t Trash) remake(x, to uint32, name string) uint32 {
 	s := t.s
 	dir := s.newDirLike(t.at(x).inode)
+	s.observer.restoring()
 	s.addName(to, dir, name)
 	s.addLinks(to, 1)
 	if t.at(x).role == RemovedDir {
