@@ -176,6 +176,8 @@ type Status struct {
 	Access *CredentialList `json:"access,omitempty"` // of the credentials those in use; none: nothing to show
 
 	Mirrors []Mirror `json:"mirrors,omitempty"` // that this cluster receives
+
+	Feeds []FeedStatus `json:"feeds,omitempty"` // of changes, by path
 }
 
 // SourceStatus says whose word a master that does not lead passes on about chunkservers, chunks

@@ -1,0 +1,202 @@
+// Package recorder writes a feed of changes. It loads an image of a voter on its host, follows that voter's changelog
+// read-only, applies the committed entries to a tree of its own, and appends what a state.Observer reports to files in
+// the file system. The records depend only on the changelog, so a recorder on any voter's host can go on with a feed.
+//
+// 'varve changes record' calls Run, whose goroutine owns the tree and the files. A second one sends Run's progress to
+// the leader, for 'varve status'; they share only recorder.progress and voter.leader.
+package recorder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/internal/feed"
+	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/wire"
+)
+
+// Program is the client.Config.Mount of recorders. Feeds leave out what they write, or two would record each other
+// without end.
+const Program = "varve changes record"
+
+// ErrRefused is the cause of errors that only the operator can mend.
+var ErrRefused = errors.New("cannot record")
+
+// Config describes a feed. All fields must be set.
+type Config struct {
+	Dir  string        // of a master or metalogger on this host
+	Of   string        // the directory whose changes are recorded; an absolute, clean path in the file system
+	To   string        // the feed's directory; likewise, and neither Of nor above it
+	Keep time.Duration // how long records are kept at least
+	Log  *slog.Logger
+
+	// Patience is how long the voter may stand still behind the leader, before the recorder leaves the feed to a standby.
+	Patience time.Duration
+	// Show is called with what the recorder does from now on: it records, stands by, or waits after a failure.
+	Show func(state string)
+}
+
+const (
+	// interval is the time between two looks at an idle changelog, and between two syncs of the feed.
+	interval    = 100 * time.Millisecond
+	reportEvery = time.Second
+	// The pause after a failure doubles while attempts fail, since each loads an image.
+	firstPause, longestPause = time.Second, time.Minute
+)
+
+type recorder struct {
+	Config
+	client   *client.Client
+	voter    voter
+	progress atomic.Pointer[wire.FeedReport]
+}
+
+// Run records until ctx ends, and then returns nil. It waits while another recorder has the feed, and starts again after
+// any error but ErrRefused and codec.ErrNewer. c must have the cluster key.
+func Run(ctx context.Context, c *client.Client, cfg Config) error {
+	r := &recorder{Config: cfg, client: c, voter: voter{dir: cfg.Dir, cluster: c.Cluster(), patience: cfg.Patience}}
+	r.publish(wire.FeedReport{Time: time.Now().UnixNano()})
+	ctx, stop := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	defer stop()
+	reporter.Go(func() { r.report(ctx) })
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		err := r.attempt(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if errors.Is(err, ErrRefused) || errors.Is(err, codec.ErrNewer) {
+			return err
+		}
+		p := *r.progress.Load()
+		if p.Failure == "" {
+			pause = firstPause
+		}
+		p.Standby, p.Failure = false, err.Error()
+		r.publish(p)
+		r.Log.Error("the recorder has failed, and will start again", "err", err, "in", pause)
+		r.Show("has failed: " + p.Failure)
+		sleep(ctx, pause)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+func (r *recorder) publish(p wire.FeedReport) {
+	p.Path, p.Of = r.To, r.Of
+	r.progress.Store(&p)
+}
+
+// report ignores errors: a leader of an older release does not know the question, and the feed needs no answer.
+func (r *recorder) report(ctx context.Context) {
+	for ; ctx.Err() == nil; sleep(ctx, reportEvery) {
+		var reply wire.FeedReply
+		args, _ := json.Marshal(r.progress.Load())
+		if answer, err := r.client.Ask(ctx, 0, wire.AskFeedReport, args); err == nil && json.Unmarshal(answer, &reply) == nil {
+			r.voter.leader.Store(reply.Index)
+		}
+	}
+}
+
+// attempt takes the feed and records, until something fails.
+func (r *recorder) attempt(ctx context.Context) error {
+	w, err := openWriter(ctx, r.client, r.To, r.Keep, func() {
+		r.publish(wire.FeedReport{Standby: true, Time: time.Now().UnixNano()})
+		r.Log.Info("another recorder has the feed; standing by", "to", r.To)
+		r.Show("stands by")
+	})
+	if err != nil {
+		return err
+	}
+	defer w.close()
+	switch err = w.findEnd(ctx); {
+	case errors.Is(err, feed.ErrNoFeed):
+		return r.beginAnew(ctx, w, "")
+	case err != nil:
+		return err
+	case w.Checkpoint.Of != r.Of:
+		return fmt.Errorf("%w: %s has the feed of %s; give the feed of %s another directory", ErrRefused, r.To, w.Checkpoint.Of, r.Of)
+	}
+	switch err = r.resume(ctx, w); {
+	case errors.Is(err, errDiverged):
+		w.err = nil // it has written nothing since
+		return r.beginAnew(ctx, w, reasonRecovered)
+	case errors.Is(err, journal.ErrCompacted):
+		return r.beginAnew(ctx, w, "the changelog was pruned before the recorder had read it")
+	}
+	return err
+}
+
+// resume goes on behind the newest record.
+func (r *recorder) resume(ctx context.Context, w *writer) error {
+	k := w.Checkpoint
+	r.publish(wire.FeedReport{Index: k.Index, Time: k.Time, Failure: r.progress.Load().Failure})
+	r.Log.Info("resuming the feed", "to", r.To, "cursor", w.Cursor, "entry", k.Index)
+	t, err := r.voter.treeAt(ctx, k)
+	if err != nil {
+		return err
+	}
+	return r.follow(ctx, t, w, k.Seq)
+}
+
+// beginAnew records from the end of the changelog on: behind a gap with this reason, or without one as a new feed.
+func (r *recorder) beginAnew(ctx context.Context, w *writer, reason string) error {
+	t, err := r.voter.newestTree(ctx)
+	if err != nil {
+		return err
+	}
+	if reason == "" {
+		w.Cursor, w.Checkpoint = feed.Cursor{Time: t.state.Time()}, t.checkpoint(r.Of, 0)
+	} else {
+		r.Log.Warn("the feed has a gap", "to", r.To, "reason", reason)
+		w.add(ctx, gap(feed.Cursor{Seq: w.Cursor.Seq + 1, Time: t.state.Time()}, reason))
+	}
+	if err := w.commit(ctx, t.checkpoint(r.Of, w.Cursor.Seq)); err != nil {
+		return err
+	}
+	return r.follow(ctx, t, w, w.Cursor.Seq)
+}
+
+// follow records the entries behind the tree's, which give the records behind seq.
+func (r *recorder) follow(ctx context.Context, t *tree, w *writer, seq uint64) error {
+	r.Log.Info("recording", "of", r.Of, "to", r.To, "from", r.Dir)
+	r.Show("records")
+	tr := newTranslator(r.Of, w.dir, seq, func(rec *feed.Record) { w.add(ctx, rec) })
+	for ctx.Err() == nil {
+		more := true
+		for begun := time.Now(); more && w.err == nil && time.Since(begun) < interval; {
+			var err error
+			if more, err = t.step(tr.apply); err != nil {
+				return errors.Join(err, w.commit(ctx, t.checkpoint(r.Of, tr.seq)))
+			}
+		}
+		// Without new records, a checkpoint is due before the image goes from which the last one could be reached.
+		err := w.check()
+		if err == nil && (tr.seq != w.Checkpoint.Seq || t.hasImageBehind(w.Checkpoint.Index)) {
+			err = w.commit(ctx, t.checkpoint(r.Of, tr.seq))
+		}
+		if err != nil {
+			return err
+		}
+		if r.publish(wire.FeedReport{Index: t.index, Time: t.state.Time()}); !more {
+			if err := t.wait(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,187 @@
+package recorder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/client/fsys"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/feed"
+)
+
+const (
+	lockName = "lock"
+	// A segment ends at the first checkpoint behind segmentBytes, or when it has lasted for its share of Config.Keep.
+	segmentBytes = 64 << 20
+	segmentShare = 16
+	writeBytes   = 1 << 20
+)
+
+// writer has the lock of a feed, and appends to it. It never writes to a segment that another writer has begun.
+type writer struct {
+	feed.End // with what is in buffer
+	root     *fsys.Root
+	dir      inode.Ino
+	lock     *fsys.File
+	keep     time.Duration
+
+	buffer []byte
+	file   *fsys.File // nil: the next line begins a segment
+	size   int
+	begun  time.Time
+	err    error // the first one; nothing is written behind it
+
+	expiredIn uint64 // the segment during which expire was last called
+}
+
+// openWriter makes the directory if need be, and takes its lock. It calls waiting if another writer has that.
+func openWriter(ctx context.Context, c *client.Client, to string, keep time.Duration, waiting func()) (*writer, error) {
+	w := &writer{keep: keep}
+	err := w.openDir(ctx, fsys.New(c, inode.Cred{}).NoSymlinks(), to)
+	if errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENOTDIR) {
+		err = fmt.Errorf("%w: %s is no directory, or its path has a symbolic link", ErrRefused, to)
+	}
+	if err == nil { // a reader that could open it could stop the feed
+		w.lock, err = w.root.OpenFile(ctx, lockName, os.O_RDWR|os.O_CREATE, 0o600)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err = w.lock.Flock(ctx, syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+		waiting()
+		err = w.lock.Flock(ctx, syscall.LOCK_EX)
+	}
+	if err != nil {
+		w.close()
+		return nil, err
+	}
+	return w, nil
+}
+
+// openDir refuses a directory that has another use, whose changes the feed would lack, or in which users can forge records.
+func (w *writer) openDir(ctx context.Context, top *fsys.Root, to string) (err error) {
+	if err := top.MkdirAll(ctx, "."+path.Dir(to), 0o755); err != nil {
+		return err
+	}
+	if err := top.Mkdir(ctx, "."+to, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if w.root, err = top.OpenRoot(ctx, "."+to); err != nil {
+		return err
+	}
+	info, statErr := w.root.Stat(ctx, ".")
+	entries, err := w.root.ReadDir(ctx, ".")
+	if err = cmp.Or(statErr, err); err != nil {
+		return err
+	}
+	a, _ := info.Sys().(*inode.Attr)
+	switch w.dir = a.Ino; {
+	case len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == lockName }):
+		return fmt.Errorf("%w: %s has other files; give the feed a directory of its own", ErrRefused, to)
+	case a.Uid != 0 || a.Mode&0o022 != 0:
+		return fmt.Errorf("%w: %s must belong to root, and no other user may write to it", ErrRefused, to)
+	}
+	return nil
+}
+
+func (w *writer) findEnd(ctx context.Context) (err error) {
+	w.End, err = feed.EndOf(w.root.FS(ctx))
+	return err
+}
+
+// close loses what was not committed, which the next writer records again.
+func (w *writer) close() {
+	if w.file != nil {
+		_ = w.file.Close()
+	}
+	_ = w.lock.Close()
+}
+
+// check returns the first error, or that the lock is lost.
+func (w *writer) check() error {
+	if _, err := w.lock.ReadAt(make([]byte, 1), 0); !errors.Is(err, io.EOF) {
+		w.err = cmp.Or(w.err, err)
+	}
+	return w.err
+}
+
+// add appends a record, unless the feed has it already. The next commit reports an error.
+func (w *writer) add(ctx context.Context, r *feed.Record) {
+	switch {
+	case w.err != nil, r.Cursor.Seq < w.Cursor.Seq && r.Cursor.Time <= w.Cursor.Time, r.Cursor == w.Cursor:
+	case r.Cursor.Seq <= w.Cursor.Seq:
+		w.err = errDiverged
+	default:
+		w.append(&feed.Line{Record: *r})
+		if w.Cursor = r.Cursor; len(w.buffer) >= writeBytes {
+			w.err = w.write(ctx)
+		}
+	}
+}
+
+func (w *writer) append(l *feed.Line) {
+	if w.file == nil && len(w.buffer) == 0 {
+		w.buffer = feed.Append(w.buffer, w.checkpointLine(w.Checkpoint))
+	}
+	w.buffer = feed.Append(w.buffer, l)
+}
+
+func (w *writer) checkpointLine(k feed.Checkpoint) *feed.Line {
+	return &feed.Line{Cursor: w.Cursor, Checkpoint: &k}
+}
+
+func (w *writer) write(ctx context.Context) error {
+	err := w.check()
+	if err == nil && w.file == nil {
+		w.Segment, w.size, w.begun = w.Segment+1, 0, time.Now()
+		w.file, err = w.root.OpenFile(ctx, feed.SegmentName(w.Segment), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	}
+	if err == nil {
+		_, err = w.file.Write(w.buffer)
+	}
+	w.size, w.buffer = w.size+len(w.buffer), w.buffer[:0]
+	return err
+}
+
+// commit appends a checkpoint, and makes the feed durable up to it.
+func (w *writer) commit(ctx context.Context, k feed.Checkpoint) error {
+	if w.err != nil {
+		return w.err
+	}
+	w.append(w.checkpointLine(k))
+	if w.err = w.write(ctx); w.err == nil {
+		w.Checkpoint, w.err = k, w.file.Sync()
+	}
+	if w.err == nil && w.expiredIn != w.Segment {
+		w.err, w.expiredIn = w.expire(ctx), w.Segment
+	}
+	if w.err == nil && (w.size >= segmentBytes || time.Since(w.begun) >= w.keep/segmentShare) {
+		w.err, w.file = w.file.Close(), nil
+	}
+	return w.err
+}
+
+// expire removes the oldest segments, as far as their last line is older than keep. The writer's own stays.
+func (w *writer) expire(ctx context.Context) error {
+	numbers, err := feed.Segments(w.root.FS(ctx))
+	for _, number := range numbers {
+		info, err := w.root.Stat(ctx, feed.SegmentName(number))
+		if err != nil || number >= w.Segment || time.Since(info.ModTime()) < w.keep {
+			return err
+		}
+		if err := w.root.Remove(ctx, feed.SegmentName(number)); err != nil {
+			return err
+		}
+	}
+	return err
+}
