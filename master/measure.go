@@ -33,6 +33,7 @@ func (l *loop) measure() {
 	var stripes *stripeFigures
 	var snaps *wire.SnapStatus
 	var mirrors []wire.Mirror
+	var feeds []wire.FeedStatus
 	if l.helm.Ready() {
 		l.recordChecks()
 		if !l.steps.Downtime() {
@@ -43,6 +44,7 @@ func (l *loop) measure() {
 		p, moves = l.chunks.Census.Counts(), &all
 		stripes = &stripeFigures{p.Stripes, l.chunks.Converter.Stats()}
 		snaps, mirrors = cmp.Or(l.snaps.Status(), &wire.SnapStatus{}), l.mirrors.Status()
+		feeds = l.observeFeeds()
 		unmet, full := l.classes.Troubled()
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
@@ -64,6 +66,7 @@ func (l *loop) measure() {
 	l.met.stripes.Store(stripes)
 	l.met.snaps.Store(snaps)
 	l.met.mirrors.showMirrors(mirrors, snaps, l.now)
+	l.met.feeds.showFeeds(feeds)
 	l.met.limits.showLimits(l.limited())
 	l.met.hosts.show(l.chunks.Servers.All())
 	l.met.drains.measure(l)

@@ -52,6 +52,7 @@ type meters struct {
 	drains           drainGauges
 	hosts            hostGauges
 	mirrors, limits  gaugeSet
+	feeds            gaugeSet
 	figures          atomic.Pointer[figures]
 	moves            atomic.Pointer[moveFigures]
 	stripes          atomic.Pointer[stripeFigures]
@@ -94,7 +95,7 @@ func newMeters(set *metrics.Set) *meters {
 	m := &meters{
 		set:     set,
 		hosts:   hostGauges{set: set},
-		mirrors: gaugeSet{set: set}, limits: gaugeSet{set: set},
+		mirrors: gaugeSet{set: set}, limits: gaugeSet{set: set}, feeds: gaugeSet{set: set},
 		seconds:          map[wire.Kind]*metrics.Histogram{},
 		recalls:          set.GetOrCreateCounter("varve_master_recalled_items_total"),
 		expelled:         set.GetOrCreateCounter("varve_master_expelled_sessions_total"),

@@ -31,15 +31,19 @@ func (g *gaugeSet) replace(values map[string]float64) {
 	g.shown = values
 }
 
+// labelled names a series whose label may have any bytes.
+func labelled(metric, label, value string) string {
+	if !utf8.ValidString(value) { // the whole scrape would fail
+		value = strconv.Quote(value)
+	}
+	return fmt.Sprintf(`%s{%s="%s"}`, metric, label, labelEscaper.Replace(value))
+}
+
 // showMirrors has series for each mirror of this cluster, and for each that pulls from it. Only a leader has any.
 func (g *gaugeSet) showMirrors(mirrors []wire.Mirror, snaps *wire.SnapStatus, now time.Time) {
 	values := map[string]float64{}
 	put := func(name, label, of string, value float64) {
-		if !utf8.ValidString(of) { // the whole scrape would fail
-			of = strconv.Quote(of)
-		}
-		series := fmt.Sprintf(`varve_master_mirror_%s{%s="%s"}`, name, label, labelEscaper.Replace(of))
-		values[series] = value
+		values[labelled("varve_master_mirror_"+name, label, of)] = value
 	}
 	for i := range mirrors {
 		m := &mirrors[i]

@@ -223,6 +223,8 @@ var questions = map[string]*row{
 		handler: aboutSnaps((*snapkeeper.Keeper).Hold), allow: modifies, confined: confine.OfSnaps.ForAdmins(),
 	},
 
+	wire.AskFeedReport: {handler: askFor((*loop).askFeedReport), allow: mounts | inGrace, confined: confine.KeyOnly},
+
 	// Mirrors.
 	wire.AskMirrorList:     {handler: aboutMirrors((*snapkeeper.Mirrors).List), allow: inspects, confined: confine.KeyOnly},
 	wire.AskMirrorGet:      {handler: aboutMirrors((*snapkeeper.Mirrors).Get), allow: inspects &^ tools, confined: confine.KeyOnly},

@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/report"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -59,6 +60,8 @@ type session struct {
 	shedding  *link.Conn // on which a wire.Shed has no answer yet
 	listing   cacheListing
 	tailReads []*request // that it serves now
+
+	recorder *report.Recorder // nil: it records no feed of changes
 
 	// A mount that came with a credential is confined by its rule.
 	confinement *confine.Session // nil: the mount has the cluster key

@@ -133,7 +133,7 @@ func (l *loop) observeCluster() *report.Leader {
 		}
 	}
 	c.Key, c.Snaps, c.Mirrors = l.observeKey(c.Servers), l.snaps.Status(), l.mirrors.Status()
-	c.Access, c.Events = l.credentials.Status(), state.Events(l.st)
+	c.Access, c.Events, c.Feeds = l.credentials.Status(), state.Events(l.st), l.observeFeeds()
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()
 	}

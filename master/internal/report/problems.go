@@ -90,6 +90,7 @@ func (f *findings) leader() {
 	}
 	f.snaps()
 	f.mirrors()
+	f.feeds()
 	if l.Returning > 0 {
 		f.add(wire.Problem{
 			Kind: "mounts-away", Level: wire.LevelNote,

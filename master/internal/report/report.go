@@ -84,6 +84,7 @@ type Leader struct {
 	Snaps  *wire.SnapStatus
 
 	Mirrors []wire.Mirror
+	Feeds   []wire.FeedStatus
 
 	Returning    int   // mounts for which changes wait
 	SessionLease int64 // for how long at most
@@ -147,7 +148,7 @@ func Status(in *Input) *wire.Status {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
 			s.Drains, s.Limits, s.TLS, s.Access = last.Drains, last.Limits, last.TLS, last.Access
-			s.Key, s.Snaps, s.Mirrors = last.Key, last.Snaps, last.Mirrors
+			s.Key, s.Snaps, s.Mirrors, s.Feeds = last.Key, last.Snaps, last.Mirrors, last.Feeds
 		}
 		f.standby()
 	}
@@ -164,7 +165,7 @@ func (l *Leader) describe(s *wire.Status) {
 	if l.Servers != nil {
 		s.Servers = l.Servers
 	}
-	s.Drains, s.Snaps, s.Mirrors = l.Drains, l.Snaps, l.Mirrors
+	s.Drains, s.Snaps, s.Mirrors, s.Feeds = l.Drains, l.Snaps, l.Mirrors, l.Feeds
 	markDrains(s.Servers, s.Drains)
 	for i := range l.Servers {
 		if c := &l.Servers[i]; c.State == "up" {
