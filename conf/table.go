@@ -7,6 +7,7 @@ type File struct {
 	Metalog Metalog `toml:"metalogger" help:"The metalogger: holds the changelog, votes, and never serves."`
 	Chunkd  Chunkd  `toml:"chunkd" help:"The chunkserver: stores chunks."`
 	Mount   Mount   `toml:"mount" help:"The mount."`
+	Changes Changes `toml:"changes" help:"The recorder of a feed of changes."`
 }
 
 // Cluster is read by every role and by the tools.
@@ -112,4 +113,12 @@ type Mount struct {
 	Options     string   `toml:"options" default:"" help:"mount options, as with -o"`
 	Credential  string   `toml:"credential" default:"" help:"file of 'varve client add' to mount with, in place of the cluster key and the masters; empty: client.credential in the directory of cluster.key-file, if only that is there"`
 	State       string   `toml:"state" default:"/var/lib/varve/mount" help:"directory for what must survive a killed mount process; empty: changes of names wait for the master"`
+}
+
+// Changes is the section of 'varve changes record'.
+type Changes struct {
+	To   string   `toml:"to" default:"" help:"directory in the file system that the feed of changes is written to, such as /audit; it is made if it is missing"`
+	Of   string   `toml:"of" default:"/" help:"directory in the file system whose changes are recorded"`
+	Keep Duration `toml:"keep" default:"720h" check:"1s.." help:"how long records are kept"`
+	Dir  string   `toml:"dir" default:"" help:"directory of a metalogger or master on this host, whose changelog is read; empty: metalogger.dir if that has one, else master.dir"`
 }

@@ -35,6 +35,9 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd(args...)
 	c, rest, _ := root.Find(args)
+	if c.Use != c.Name() && c.Runnable() { // it takes arguments, too
+		return nil
+	}
 	if !c.HasSubCommands() || len(rest) == 0 || strings.HasPrefix(rest[0], "-") || strings.HasPrefix(rest[0], "__") { // "__complete" asks for completions
 		return nil
 	}

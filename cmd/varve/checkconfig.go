@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/changes"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/cmd/varve/internal/supervisor"
@@ -39,6 +40,7 @@ var roleChecks = map[string]func(*conf.File) error{
 		_, err := keyfile.Open(f.Cluster.KeyFile)
 		return err
 	},
+	"changes": changes.Check,
 	"mount": func(f *conf.File) error {
 		o, err := fuse.ParseOptions(f.Mount.Options)
 		if name := cmp.Or(o.Credential, f.Mount.Credential); err == nil && name != "" {

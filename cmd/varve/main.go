@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/attrs"
 	"github.com/varvefs/varve/cmd/varve/internal/bench"
+	"github.com/varvefs/varve/cmd/varve/internal/changes"
 	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/cmd/varve/internal/clients"
 	"github.com/varvefs/varve/cmd/varve/internal/clone"
@@ -43,6 +44,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/trash"
 	"github.com/varvefs/varve/cmd/varve/internal/up"
 	"github.com/varvefs/varve/internal/daemon/logqueue"
+	"github.com/varvefs/varve/internal/feed"
 )
 
 func main() {
@@ -69,6 +71,8 @@ func main() {
 	switch code := moosefs.ExitCode(0); {
 	case err == nil || errors.As(err, &code):
 		exit(int(code), "")
+	case errors.Is(err, feed.ErrGap):
+		exit(changes.ExitGap, "varve: "+output.Message(err))
 	case errors.Is(err, moosefs.ErrReported):
 		exit(mount.ExitStatus(err), "")
 	default:
@@ -138,7 +142,7 @@ func root() *cobra.Command {
 	group(c, "Run a cluster:", up.Command(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mount.Command(),
 		checkConfigCommand())
 	group(c, "Watch it:",
-		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.EventsCommand())
+		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.EventsCommand(), changes.Command())
 	group(c, "Servers and disks:",
 		operator.ServerCommand(), operator.DiskCommand(), ssdlogs.Command(), operator.TopologyCommand(), operator.LimitsCommand())
 	group(c, "Access:",

@@ -25,7 +25,7 @@ fi
 failed=
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
-  for role in ${before:+chunkd metalogger master mirror}; do
+  for role in ${before:+chunkd metalogger master mirror changes}; do
     unit=varve-$role.service
     pid=$(systemctl show -p MainPID "$unit" | sed 's/^MainPID=//')
     [ "${pid:-0}" != 0 ] || continue

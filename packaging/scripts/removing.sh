@@ -7,5 +7,5 @@ case "$1" in
   *) exit 0 ;;
 esac
 if [ -d /run/systemd/system ]; then
-  systemctl stop varve-s3.service varve-mirror.service varve-master.service varve-metalogger.service varve-chunkd.service || true
+  systemctl stop varve-s3.service varve-mirror.service varve-changes.service varve-master.service varve-metalogger.service varve-chunkd.service || true
 fi

@@ -144,6 +144,7 @@ func printStatus(out io.Writer, st *wire.Status) {
 	}
 	fmt.Fprint(out, snapsText(st.Snaps))
 	printMirrors(out, st)
+	printFeeds(out, st.Feeds)
 	if known {
 		copies := "copies"
 		if k.Stripes != nil {
