@@ -60,7 +60,7 @@ needs:
 # Pure packages, formats and simulations.
 QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
            ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/rig/seeds ./test/stress/mutate ./fuse/internal/isize ./perf/figures \
-           $(addsuffix /...,$(filter-out %/mirror %/moosefs,$(wildcard ./internal/*))) \
+           $(addsuffix /...,$(filter-out %/mirror %/moosefs %/feed,$(wildcard ./internal/*))) ./internal/feed \
            $(addprefix ./internal/mirror/,stream extract pull) $(addprefix ./internal/moosefs/,metadata refresh diff plan source verify)
 quick:
 	$(GOTEST) -vet=off $(QUICK)
@@ -71,7 +71,7 @@ quick:
 SOAK    := tests test-systemd torment mutate site
 LONGER  := sim test-ha isize linear restarts fairness torment-ec torment-filled torture power-cuts scale migration aged \
            scale-placement drains test-balance rekey twins limits full-masters fuzz test-race test-csi upgrades \
-           stripes snap-readers two-sites test-autofs test-vm test-exports test-import test-gateways test-kubernetes test-kubelet
+           stripes snap-readers two-sites feed test-autofs test-vm test-exports test-import test-gateways test-kubernetes test-kubelet
 PARTS   ?= $(SOAK)
 MINUTES ?= 0
 soak:
@@ -319,6 +319,17 @@ snap-readers: needs ; $(call gotest,$(FULL) VARVE_SNAP_READERS=1,60m,^TestSnaps(
 # Mirrors git, PostgreSQL under pgbench and a disk image over 50 ms, switches the first site off, and follows the manual
 # to the second site and back. PostgreSQL must be installed.
 two-sites: needs ; $(call gotest,$(FULL) VARVE_TWO_SITES=1,30m,^TestTwoSites)
+
+# Compares the feed of changes with the tree, under random changes on three mounts, failovers and kills of recorders.
+FEED    ?= 30m
+.PHONY: feed bench-feed
+feed: needs ; $(call gotest,$(FULL) VARVE_FEED=$(FEED),0,^TestFeed$$)
+
+# The delay of a feed, its cost to the leader, and its rate.
+bench-feed: needs
+	$(GOTEST) -run '^$$' -bench FeedDelay -benchtime 100x ./test/suites/system
+	$(GOTEST) -run '^$$' -bench FeedLeader -benchtime 8x ./test/suites/system
+	$(GOTEST) -run '^$$' -bench Backlog -benchtime 500000x ./internal/feed/recorder
 
 # Changes the cluster key three times under load, on hosts with files of their own that fail meanwhile.
 rekey: needs ; $(call gotest,$(FULL) VARVE_REKEY=1,15m,^TestKeyChangeOnManyHosts$$)

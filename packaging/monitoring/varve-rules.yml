@@ -244,6 +244,13 @@ groups:
         annotations:
           summary: "The snapshots of {{ $value }} directories of {{ $labels.job }} have used over half of their limit"
           description: "At the limit no snapshot is taken. 'varve status' names them, 'varve snap limit' raises it."
+      - alert: VarveFeedLate
+        expr: max by (job, path) (varve_master_feed_lag_seconds) > 120
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The feed of changes {{ $labels.path }} of {{ $labels.job }} is late"
+          description: "It gets a gap when its recorder's voter prunes the changelog. 'varve status' names that host."
       - alert: VarveMirrorLate
         expr: max by (job, path) (varve_master_mirror_late) > 0
         for: 5m

@@ -261,6 +261,14 @@ tests:
         exp_samples: [{labels: 'ALERTS{alertname="VarveSnapshotNearLimit", alertstate="firing", severity="warning", job="varve"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'varve_master_feed_lag_seconds{job="varve",instance="m1",path="x"}', values: '1x5 180x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveFeedLate", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveFeedLate", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveFeedLate", alertstate="firing", severity="warning", job="varve", path="x"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'varve_master_mirror_late{job="varve",instance="m1",path="x"}', values: '0x5 1x30'}
     promql_expr_test:
       - {expr: 'ALERTS{alertname="VarveMirrorLate", alertstate="firing"}', eval_time: 6m}
