@@ -67,7 +67,6 @@ func (l *Log) serve() (err error) {
 			if err := l.input(); err != nil {
 				return err
 			}
-			idle.Reset(witnessDelay)
 		case <-ticks:
 			l.tick()
 		case <-idle.C:
@@ -77,6 +76,10 @@ func (l *Log) serve() (err error) {
 		}
 		if err := l.drain(); err != nil {
 			return err
+		}
+		if l.appended { // not at any message: heartbeats would put the witness off for ever
+			l.appended = false
+			idle.Reset(witnessDelay)
 		}
 	}
 }
@@ -182,7 +185,7 @@ func (l *Log) drain() error {
 			switch m.GetTo() {
 			case raft.LocalAppendThread:
 				l.place(m.GetEntries())
-				writes = append(writes, job{msg: m})
+				writes, l.appended = append(writes, job{msg: m}), true
 			case raft.LocalApplyThread:
 				if err := l.deliver(m); err != nil {
 					return err

@@ -79,6 +79,7 @@ type Log struct {
 	out      []Committed
 	outResp  []*raftpb.Message // to be stepped when out has been taken
 	soft     raft.SoftState
+	appended bool // raft has had entries or a hard state written since the timer of the witness was set
 }
 
 type proposal struct {

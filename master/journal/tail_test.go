@@ -145,3 +145,24 @@ func TestTailNoticesABackup(t *testing.T) {
 		t.Errorf("the end of the log is gone: %v", err)
 	}
 }
+
+// TestIdleVotersWriteTheirCommitIndex: heartbeats, which here come more often than witnessDelay, do not put that off.
+func TestIdleVotersWriteTheirCommitIndex(t *testing.T) {
+	w := &wires{logs: map[uint64]*Log{}, cut: map[uint64]bool{}}
+	var voters []*voter
+	for id := uint64(1); id <= 3; id++ {
+		voters = append(voters, w.start(t, id, t.TempDir()))
+	}
+	leaderOf(t, voters, nil)
+	for _, v := range voters {
+		defer mustClose(t, v.Log)
+		tail, err := OpenTail(v.cfg.Dir, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the files say what is committed", func() bool {
+			_, err := tail.Read()
+			return err == nil && tail.index > 0 && tail.index == v.Status().Commit
+		})
+	}
+}
