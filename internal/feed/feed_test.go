@@ -177,6 +177,8 @@ func TestReaderFollows(t *testing.T) {
 	expect("3 end")
 	check(t, os.Remove(name(2))) // as a restored backup does
 	expect("gap")
+	check(t, os.WriteFile(name(2), text("h0"), 0o600))
+	expect("gap")
 }
 
 func TestEndOf(t *testing.T) {

@@ -111,7 +111,7 @@ func (r *Reader) nextLine() (*Line, error) {
 			i++
 		}
 		if i == len(numbers) {
-			if !exists || r.reached < r.after.Seq && !errors.Is(end, ErrDamaged) {
+			if !exists || r.segment.replaced(r.dir) || r.reached < r.after.Seq && !errors.Is(end, ErrDamaged) {
 				return nil, r.errForeign()
 			}
 			return nil, end

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,6 +56,14 @@ func openSegment(dir fs.FS, number uint64) (*segment, error) {
 }
 
 func (s *segment) close() { _ = s.file.Close() } // it was only read
+
+// replaced reports whether the name of the file is now that of another, as in a feed that was removed and begun anew.
+func (s *segment) replaced(dir fs.FS) bool {
+	open, _ := s.file.Stat()
+	named, err := fs.Stat(dir, SegmentName(s.number))
+	knowsInodes := os.SameFile(open, open)
+	return err == nil && knowsInodes && !os.SameFile(open, named)
+}
 
 // ended reports whether an error of next only says that the segment has no further line.
 func ended(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, ErrDamaged) }

@@ -9,7 +9,6 @@ package recorder
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -23,8 +22,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Program is the client.Config.Mount of recorders. Feeds leave out what they write, or two would record each other
-// without end.
+// Program is the client.Config.Mount of recorders. Feeds leave out the files that they write, or two would record
+// each other without end.
 const Program = "varve changes record"
 
 // ErrRefused is the cause of errors that only the operator can mend.
@@ -114,22 +113,20 @@ func (r *recorder) report(ctx context.Context) {
 
 // attempt takes the feed and records, until something fails.
 func (r *recorder) attempt(ctx context.Context) error {
-	w, err := openWriter(ctx, r.client, r.To, r.Keep, func() {
-		r.publish(wire.FeedReport{Standby: true, Time: time.Now().UnixNano()})
-		r.Log.Info("another recorder has the feed; standing by", "to", r.To)
-		r.Show("stands by")
-	})
+	w, err := openWriter(ctx, r.client, &r.Config)
 	if err != nil {
 		return err
 	}
 	defer w.close()
-	switch err = w.findEnd(ctx); {
-	case errors.Is(err, feed.ErrNoFeed):
+	err = w.acquire(ctx, func() {
+		r.publish(wire.FeedReport{Standby: true, Time: time.Now().UnixNano()})
+		r.Log.Info("another recorder has the feed; standing by", "to", r.To)
+		r.Show("stands by")
+	})
+	if errors.Is(err, feed.ErrNoFeed) {
 		return r.beginAnew(ctx, w, "")
-	case err != nil:
+	} else if err != nil {
 		return err
-	case w.Checkpoint.Of != r.Of:
-		return fmt.Errorf("%w: %s has the feed of %s; give the feed of %s another directory", ErrRefused, r.To, w.Checkpoint.Of, r.Of)
 	}
 	switch err = r.resume(ctx, w); {
 	case errors.Is(err, errDiverged):
@@ -185,7 +182,7 @@ func (r *recorder) follow(ctx context.Context, t *tree, w *writer, seq uint64) e
 			}
 		}
 		// Without new records, a checkpoint is due before the image goes from which the last one could be reached.
-		err := w.check()
+		err := w.check(ctx)
 		if err == nil && (tr.seq != w.Checkpoint.Seq || t.hasImageBehind(w.Checkpoint.Index)) {
 			err = w.commit(ctx, t.checkpoint(r.Of, tr.seq))
 		}

@@ -186,7 +186,7 @@ func TestRecorder(t *testing.T) {
 	for name, test := range map[string]func(*script){
 		"killed-within-a-batch": killedWithinABatch, "pruned": pruned, "idle-and-pruned": idleAndPruned,
 		"recovered": recovered, "another-history": anotherHistory, "expiry": expiry, "refusals": refusals,
-		"voter-stands-still": voterStandsStill,
+		"voter-stands-still": voterStandsStill, "removed": removed,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -273,6 +273,16 @@ func expiry(x *script) {
 	}
 }
 
+func removed(x *script) {
+	defer x.start("records")()
+	x.do(create("a"))
+	x.expect("/a")
+	check(x.t, x.root.Remove(x.t.Context(), "."+x.To+"/"+feed.SegmentName(1)))
+	rig.Eventually(x.t, "a new feed begins", func() bool { _, err := feed.EndOf(x.files()); return err == nil })
+	x.do(create("b"))
+	x.expect("/b")
+}
+
 func refusals(x *script) {
 	ctx := x.t.Context()
 	refuses := func(want error, change func(*Config)) {
@@ -283,7 +293,9 @@ func refusals(x *script) {
 			x.t.Errorf("%+v: %v", cfg, err)
 		}
 	}
-	x.start("records")()
+	stop := x.start("records")
+	refuses(ErrRefused, func(c *Config) { c.Of = "/other" }) // also as a standby
+	stop()
 	check(x.t, errors.Join(x.root.Mkdir(ctx, "open", 0o777), x.root.Symlink(ctx, "."+x.To, "link")))
 	for _, to := range []string{"/feeds", "/open", "/link", x.To + "/lock"} {
 		refuses(ErrRefused, func(c *Config) { c.To = to })

@@ -48,7 +48,7 @@ func (t *translator) next() feed.Cursor {
 
 func (t *translator) record(c state.Change) {
 	a, by := &c.Attr, c.By
-	if by.Mount == Program && by.Credential == "" { // any client may call itself so, but few have the cluster key
+	if a.Kind == inode.File && by.Mount == Program && by.Credential == "" { // a client may lie, but not about the key
 		return
 	}
 	r := &feed.Record{

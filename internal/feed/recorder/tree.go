@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,7 @@ type tree struct {
 
 // loadTree loads the newest image that ends at or before an entry. Without one it starts as every changelog does.
 func (v *voter) loadTree(atMost uint64) (*tree, error) {
+	runtime.GC() // frees an earlier tree, which lies outside the heap
 	images, err := image.List(v.dir)
 	if err != nil {
 		return nil, err

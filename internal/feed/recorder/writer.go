@@ -27,13 +27,14 @@ const (
 	writeBytes   = 1 << 20
 )
 
-// writer has the lock of a feed, and appends to it. It never writes to a segment that another writer has begun.
+// writer appends to a feed while it has its lock. It never writes to a segment that another writer has begun.
 type writer struct {
 	feed.End // with what is in buffer
-	root     *fsys.Root
+	cfg      *Config
+	top      *fsys.Root // of the file system
+	root     *fsys.Root // of the feed
 	dir      inode.Ino
 	lock     *fsys.File
-	keep     time.Duration
 
 	buffer []byte
 	file   *fsys.File // nil: the next line begins a segment
@@ -44,49 +45,39 @@ type writer struct {
 	expiredIn uint64 // the segment during which expire was last called
 }
 
-// openWriter makes the directory if need be, and takes its lock. It calls waiting if another writer has that.
-func openWriter(ctx context.Context, c *client.Client, to string, keep time.Duration, waiting func()) (*writer, error) {
-	w := &writer{keep: keep}
-	err := w.openDir(ctx, fsys.New(c, inode.Cred{}).NoSymlinks(), to)
+// openWriter makes the directory if need be.
+func openWriter(ctx context.Context, c *client.Client, cfg *Config) (*writer, error) {
+	w := &writer{cfg: cfg, top: fsys.New(c, inode.Cred{}).NoSymlinks()}
+	err := w.openDir(ctx, cfg.To)
 	if errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENOTDIR) {
-		err = fmt.Errorf("%w: %s is no directory, or its path has a symbolic link", ErrRefused, to)
+		err = fmt.Errorf("%w: %s is no directory, or its path has a symbolic link", ErrRefused, cfg.To)
 	}
 	if err == nil { // a reader that could open it could stop the feed
 		w.lock, err = w.root.OpenFile(ctx, lockName, os.O_RDWR|os.O_CREATE, 0o600)
 	}
-	if err != nil {
-		return nil, err
-	}
-	if err = w.lock.Flock(ctx, syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
-		waiting()
-		err = w.lock.Flock(ctx, syscall.LOCK_EX)
-	}
-	if err != nil {
-		w.close()
-		return nil, err
-	}
-	return w, nil
+	return w, err
 }
 
 // openDir refuses a directory that has another use, whose changes the feed would lack, or in which users can forge records.
-func (w *writer) openDir(ctx context.Context, top *fsys.Root, to string) (err error) {
-	if err := top.MkdirAll(ctx, "."+path.Dir(to), 0o755); err != nil {
+func (w *writer) openDir(ctx context.Context, to string) (err error) {
+	if err := w.top.MkdirAll(ctx, "."+path.Dir(to), 0o755); err != nil {
 		return err
 	}
-	if err := top.Mkdir(ctx, "."+to, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := w.top.Mkdir(ctx, "."+to, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if w.root, err = top.OpenRoot(ctx, "."+to); err != nil {
+	if w.root, err = w.top.OpenRoot(ctx, "."+to); err != nil {
 		return err
 	}
 	info, statErr := w.root.Stat(ctx, ".")
-	entries, err := w.root.ReadDir(ctx, ".")
-	if err = cmp.Or(statErr, err); err != nil {
+	entries, listErr := w.root.ReadDir(ctx, ".")
+	segments, err := feed.Segments(w.root.FS(ctx))
+	if err = cmp.Or(statErr, listErr, err); err != nil {
 		return err
 	}
-	a, _ := info.Sys().(*inode.Attr)
+	a := attrOf(info)
 	switch w.dir = a.Ino; {
-	case len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == lockName }):
+	case len(segments) == 0 && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != lockName }):
 		return fmt.Errorf("%w: %s has other files; give the feed a directory of its own", ErrRefused, to)
 	case a.Uid != 0 || a.Mode&0o022 != 0:
 		return fmt.Errorf("%w: %s must belong to root, and no other user may write to it", ErrRefused, to)
@@ -94,8 +85,32 @@ func (w *writer) openDir(ctx context.Context, top *fsys.Root, to string) (err er
 	return nil
 }
 
+func attrOf(info fs.FileInfo) *inode.Attr {
+	a, _ := info.Sys().(*inode.Attr)
+	return a
+}
+
+// acquire takes the lock, and finds the end of the feed or returns feed.ErrNoFeed. It calls waiting if it has to wait.
+func (w *writer) acquire(ctx context.Context, waiting func()) error {
+	err := w.lock.Flock(ctx, syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		if err := w.findEnd(ctx); errors.Is(err, ErrRefused) { // now, and not when the standby is needed
+			return err
+		}
+		waiting()
+		err = w.lock.Flock(ctx, syscall.LOCK_EX)
+	}
+	if err != nil {
+		return err
+	}
+	return w.findEnd(ctx)
+}
+
 func (w *writer) findEnd(ctx context.Context) (err error) {
-	w.End, err = feed.EndOf(w.root.FS(ctx))
+	if w.End, err = feed.EndOf(w.root.FS(ctx)); err == nil && w.Checkpoint.Of != w.cfg.Of {
+		err = fmt.Errorf("%w: %s has the feed of %s; give the feed of %s another directory", ErrRefused, w.cfg.To,
+			w.Checkpoint.Of, w.cfg.Of)
+	}
 	return err
 }
 
@@ -107,10 +122,21 @@ func (w *writer) close() {
 	_ = w.lock.Close()
 }
 
-// check returns the first error, or that the lock is lost.
-func (w *writer) check() error {
+// check returns the first error, or that the lock is lost, or that readers would not find what is written.
+func (w *writer) check(ctx context.Context) error {
 	if _, err := w.lock.ReadAt(make([]byte, 1), 0); !errors.Is(err, io.EOF) {
 		w.err = cmp.Or(w.err, err)
+	}
+	for _, f := range []*fsys.File{w.lock, w.file} {
+		if f == nil || w.err != nil {
+			break
+		}
+		name := path.Join(w.cfg.To, f.Name())
+		open, openErr := f.Stat()
+		named, err := w.top.Stat(ctx, "."+name)
+		if w.err = cmp.Or(openErr, err); errors.Is(w.err, fs.ErrNotExist) || w.err == nil && attrOf(open).Ino != attrOf(named).Ino {
+			w.err = fmt.Errorf("%s has been moved or removed", name)
+		}
 	}
 	return w.err
 }
@@ -141,7 +167,7 @@ func (w *writer) checkpointLine(k feed.Checkpoint) *feed.Line {
 }
 
 func (w *writer) write(ctx context.Context) error {
-	err := w.check()
+	err := w.check(ctx)
 	if err == nil && w.file == nil {
 		w.Segment, w.size, w.begun = w.Segment+1, 0, time.Now()
 		w.file, err = w.root.OpenFile(ctx, feed.SegmentName(w.Segment), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
@@ -165,7 +191,7 @@ func (w *writer) commit(ctx context.Context, k feed.Checkpoint) error {
 	if w.err == nil && w.expiredIn != w.Segment {
 		w.err, w.expiredIn = w.expire(ctx), w.Segment
 	}
-	if w.err == nil && (w.size >= segmentBytes || time.Since(w.begun) >= w.keep/segmentShare) {
+	if w.err == nil && (w.size >= segmentBytes || time.Since(w.begun) >= w.cfg.Keep/segmentShare) {
 		w.err, w.file = w.file.Close(), nil
 	}
 	return w.err
@@ -176,7 +202,7 @@ func (w *writer) expire(ctx context.Context) error {
 	numbers, err := feed.Segments(w.root.FS(ctx))
 	for _, number := range numbers {
 		info, err := w.root.Stat(ctx, feed.SegmentName(number))
-		if err != nil || number >= w.Segment || time.Since(info.ModTime()) < w.keep {
+		if err != nil || number >= w.Segment || time.Since(info.ModTime()) < w.cfg.Keep {
 			return err
 		}
 		if err := w.root.Remove(ctx, feed.SegmentName(number)); err != nil {

@@ -3,14 +3,14 @@
 package changes
 
 import (
-	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +21,10 @@ import (
 // ExitGap is the exit status of a reader whose error is feed.ErrGap.
 const ExitGap = 3
 
-const pollEvery = 50 * time.Millisecond
+const (
+	pollEvery  = 50 * time.Millisecond
+	writeBytes = 64 << 10
+)
 
 // Command is 'varve changes'.
 func Command() *cobra.Command {
@@ -37,6 +40,7 @@ The exit status is 3 if changes are missing, as after a restored backup. See doc
 	c.Flags().StringVar(&after, "after", "", "begin behind the record with this `cursor` (default: with the oldest record)")
 	c.Flags().BoolVar(&latest, "latest", false, "print only the cursor of the newest record")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		signal.Reset(syscall.SIGINT, syscall.SIGTERM) // they shall end it also while it waits for a mount or a pipe
 		var from *feed.Cursor
 		if c.Flags().Changed("after") { // also if it is empty: a script has lost its cursor
 			from = new(feed.Cursor)
@@ -52,7 +56,7 @@ The exit status is 3 if changes are missing, as after a restored backup. See doc
 		case latest:
 			return explain(dir, printLatest(c.OutOrStdout(), os.DirFS(dir)))
 		default:
-			return explain(dir, printRecords(c.Context(), c.OutOrStdout(), os.DirFS(dir), from, follow))
+			return explain(dir, printRecords(c.OutOrStdout(), os.DirFS(dir), from, follow))
 		}
 	}
 	c.AddCommand(recordCommand())
@@ -85,35 +89,29 @@ func printLatest(out io.Writer, dir fs.FS) error {
 	return err
 }
 
-// printRecords ends behind a whole line, also when it is interrupted. That is the ordinary end of one that follows.
-func printRecords(ctx context.Context, to io.Writer, dir fs.FS, after *feed.Cursor, follow bool) error {
+// printRecords writes whole lines, so that a signal leaves none half written in a file.
+func printRecords(to io.Writer, dir fs.FS, after *feed.Cursor, follow bool) error {
 	r, err := feed.Open(dir, after)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	out := bufio.NewWriterSize(to, 64<<10)
-	for ctx.Err() == nil {
+	for lines := []byte(nil); ; {
 		_, line, end := r.Next()
-		if _, err := out.Write(line); err != nil {
-			return err
+		if lines = append(lines, line...); len(lines) >= writeBytes || len(lines) > 0 && end != nil {
+			if _, err := to.Write(lines); err != nil {
+				return err
+			}
+			lines = lines[:0]
 		}
-		if end == nil {
-			continue
-		}
-		if err := out.Flush(); err != nil {
-			return err
-		}
-		if !errors.Is(end, io.EOF) {
+		switch {
+		case end == nil:
+		case !errors.Is(end, io.EOF):
 			return end
-		}
-		if !follow {
+		case !follow:
 			return nil
+		default:
+			time.Sleep(pollEvery)
 		}
-		time.Sleep(pollEvery)
 	}
-	if err := out.Flush(); err != nil || follow {
-		return err
-	}
-	return errors.New("interrupted")
 }
