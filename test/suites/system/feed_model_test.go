@@ -103,18 +103,18 @@ type changer struct {
 
 var feedNames = []string{"a", "b", "c", "M\xfcller", "new\nline"}
 
-// fresh draws a path that may exist or not. One in ten is outside the feed.
+// fresh draws a path that may exist or not.
 func (c changer) fresh() string {
 	return filepath.Join(c.existing(true), feedNames[c.IntN(len(feedNames))])
 }
 
-// existing draws a path by walking down.
+// existing draws a path by walking down. One in ten is outside the feed.
 func (c changer) existing(dir bool) string {
 	p := c.mount + feedTop
 	if c.IntN(10) == 0 {
 		p = c.mount + "/outside"
 	}
-	for depth := 0; depth < 5 && (depth == 0 && !dir || c.IntN(5) > 0); depth++ {
+	for depth := 0; depth < 5 && (depth == 0 && !dir || c.IntN(8) > 0); depth++ {
 		entries, _ := os.ReadDir(p)
 		if len(entries) == 0 && depth == 0 && !dir {
 			return p + "/a"
@@ -122,7 +122,7 @@ func (c changer) existing(dir bool) string {
 			break
 		}
 		e := entries[c.IntN(len(entries))]
-		if dir && !e.IsDir() {
+		if dir && (!e.IsDir() || c.IntN(len(feedNames)+1) > len(entries)) { // fill directories, so that the tree branches
 			break
 		}
 		if p = filepath.Join(p, e.Name()); !e.IsDir() {
@@ -135,9 +135,9 @@ func (c changer) existing(dir bool) string {
 func (c changer) step() {
 	from, to := c.existing(false), c.fresh()
 	switch n := c.IntN(100); {
-	case n < 22:
+	case n < 25:
 		_ = os.Mkdir(to, 0o755)
-	case n < 45:
+	case n < 46:
 		if f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|syscall.O_NOFOLLOW, 0o644); err == nil {
 			_, _ = f.WriteAt(make([]byte, c.IntN(3000)), c.Int64N(3000))
 			_ = f.Close()

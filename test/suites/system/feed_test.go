@@ -196,13 +196,17 @@ func testFeed(t *testing.T, seed uint64) {
 	t.Cleanup(func() { c.unmount(third) })
 	mounts := []string{c.mnt, c.second(), third}
 
-	rng, begun, names := rand.New(rand.NewPCG(seed, 0)), time.Now(), 0
+	rng, begun, names, steps := rand.New(rand.NewPCG(seed, 0)), time.Now(), 0, 25
+	if long > 0 {
+		steps = 150
+	}
 	for round := 0; round < 2 || time.Since(begun) < long; round++ {
 		fault := feedFaults[round%len(feedFaults)]
 		if round >= len(feedFaults) {
 			fault = feedFaults[rng.IntN(len(feedFaults))]
 		}
-		names = max(names, f.round(fault, mounts, rng, long > 0))
+		names = max(names, f.round(fault, mounts, rng, steps))
+		t.Logf("%v: %s; %d records so far", time.Since(begun).Round(time.Second), fault.name, f.seen["records"])
 		f.seen["fault: "+fault.name]++
 	}
 	t.Logf("%v, up to %d names: %v", time.Since(begun).Round(time.Second), names, f.seen)
@@ -223,13 +227,9 @@ func testFeed(t *testing.T, seed uint64) {
 }
 
 // round changes the tree before, during and after a fault. It returns how many names it has compared then.
-func (f *feedRun) round(fault feedFault, mounts []string, rng *rand.Rand, long bool) int {
+func (f *feedRun) round(fault feedFault, mounts []string, rng *rand.Rand, steps int) int {
 	active := f.awaitStandby()
 	defer f.follow()()
-	steps := 40
-	if long {
-		steps = 300
-	}
 	var begun, changers sync.WaitGroup
 	struck := make(chan struct{})
 	for _, mount := range mounts {
