@@ -42,6 +42,8 @@ type site struct {
 	*rig.Cluster
 	client *client.Client
 	root   *fsys.Root
+
+	logFileSize int64 // of its scripts; 0: as in a voter
 }
 
 func newSite(t testing.TB, servers int) *site {
@@ -70,12 +72,14 @@ func (s *site) newScript(t testing.TB, to string) *script {
 	}
 	var err error
 	x.log, err = journal.Open(journal.Config{
-		Dir: filepath.Join(x.Dir, "log"), ID: 1, SyncMode: journal.SyncQuorum, FileSize: 64 << 10, BackLogs: -1, Log: x.Log,
+		Dir: filepath.Join(x.Dir, "log"), ID: 1, SyncMode: journal.SyncQuorum, FileSize: s.logFileSize, BackLogs: -1, Log: x.Log,
 	})
 	check(t, err)
 	t.Cleanup(func() { check(t, x.log.Close()) })
 	<-x.log.Leading()
-	x.do(&state.SetCluster{ID: s.client.Cluster()}, &state.SessionOpen{Host: "h"}, &state.SessionOpen{Mount: Program})
+	// Behind a Leap no inode of the script has the number of a feed's directory, whose changes would be left out.
+	x.do(&state.SetCluster{ID: s.client.Cluster()}, &state.SessionOpen{Host: "h"}, &state.SessionOpen{Mount: Program},
+		&state.Leap{Epoch: 1})
 	return x
 }
 
@@ -183,6 +187,7 @@ func (x *script) cut(text string) {
 
 func TestRecorder(t *testing.T) {
 	s := newSite(t, 1)
+	s.logFileSize = 64 << 10
 	for name, test := range map[string]func(*script){
 		"killed-within-a-batch": killedWithinABatch, "pruned": pruned, "idle-and-pruned": idleAndPruned,
 		"recovered": recovered, "another-history": anotherHistory, "expiry": expiry, "refusals": refusals,
@@ -340,7 +345,7 @@ func BenchmarkBacklog(b *testing.B) {
 		x.do(&state.Make{Parent: dir, Name: name, What: inode.Dir})
 		dir, _ = x.state.Lookup(dir, name)
 	}
-	for batch := range slices.Chunk(make([]state.Op, b.N), 64) {
+	for batch := range slices.Chunk(make([]state.Op, b.N), 256) {
 		for i := range batch {
 			batch[i] = &state.Make{Parent: dir, Name: fmt.Sprintf("output-%d-%d.nc", x.index, i), What: inode.File}
 		}
