@@ -33,6 +33,7 @@ func TestGolden(t *testing.T) {
 			Host: "ws7", Mount: "/mnt/varve", Credential: "lab", Uid: new(uint32(0)), Pid: 7619, Command: "mv",
 		},
 		{Cursor: Cursor{53, at}, Time: when, Kind: Gap, Reason: "why"},
+		{Cursor: Cursor{54, at}, Time: when, Kind: Rename, Below: "/p/a", FromBelow: "/p/b"},
 	}
 	var text []byte
 	for i := range lines {
@@ -195,7 +196,7 @@ func TestEndOf(t *testing.T) {
 // FuzzReader: whatever the files have, a reader ends, and returns only consecutive records.
 func FuzzReader(f *testing.F) {
 	stored, _ := os.ReadFile(golden)
-	f.Add(stored, text("h53 54"))
+	f.Add(stored, text("h54 55"))
 	f.Add(text("h0 1 2 ! ~"), text("h1 2 g3 4"))
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		dir := fstest.MapFS{SegmentName(1): {Data: first}, SegmentName(2): {Data: second}}

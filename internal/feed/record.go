@@ -65,6 +65,10 @@ type Record struct {
 	From   string    `json:"from,omitempty"`
 	Reason string    `json:"reason,omitempty"` // of a Gap
 
+	// A path that is too long is left out. These then have the deepest directory above it whose path is not.
+	Below     string `json:"below,omitempty"`
+	FromBelow string `json:"from_below,omitempty"`
+
 	Type  string  `json:"type,omitempty"`
 	Inode uint64  `json:"inode,omitempty"` // st_ino
 	Size  *uint64 `json:"size,omitempty"`  // of a file

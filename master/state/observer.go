@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/varvefs/varve/inode"
@@ -29,11 +30,21 @@ const (
 	AttrChanged                          // likewise: mode, owners, mtime, flags, class, trash time, extended attributes
 )
 
+// MaxObservedPath is the length in bytes up to which paths are reported. Without a bound, the reports of nested
+// directories would grow with the square of their depth.
+const MaxObservedPath = 4096
+
+// ObservedPath says where a name is.
+type ObservedPath struct {
+	Text string
+	Cut  bool // the path is too long, and Text is that of the deepest directory above whose path is not
+}
+
 // Change is one report of an Observer.
 type Change struct {
 	Kind ChangeKind
-	Path string
-	From string // the other path of NameRenamed and NamesExchanged
+	Path ObservedPath
+	From ObservedPath // the other path of NameRenamed and NamesExchanged
 	Attr inode.Attr
 	By   *Actor // valid during the report
 }
@@ -51,7 +62,7 @@ type Actor struct {
 
 // Observer applies entries to a State that is not a master's. Its exported fields must be set, and never change.
 type Observer struct {
-	Top    string    // absolute and clean; it need not exist
+	Top    string    // absolute, clean and within MaxObservedPath; it need not exist
 	Skip   inode.Ino // a directory that counts as outside of Top; 0: none
 	Report func(Change)
 
@@ -61,6 +72,8 @@ type Observer struct {
 	adds    ChangeKind
 	edits   []edit            // in the order of their first change
 	editsOf map[inode.Ino]int // index in edits
+
+	edges []uint32 // a buffer of locate
 }
 
 // edit is an inode that an entry may be changing.
@@ -206,29 +219,40 @@ func (o *Observer) written(slot uint32) {
 
 // located is an inode under one of its paths. The zero value is none.
 type located struct {
-	path string
+	path ObservedPath
 	slot uint32
 }
 
 // locate returns none for a name that the root does not lead to, or only through Skip.
 func (o *Observer) locate(edge uint32) located {
 	s, slot := o.s, o.s.edges.at(edge).child
-	names := make([][]byte, 0, 16)
-	for edge != 0 {
+	for o.edges = o.edges[:0]; edge != 0; {
 		e := s.edges.at(edge)
 		if s.numberOf(e.child) == o.Skip {
 			break
 		}
-		if names = append(names, s.nameOf(e)); s.numberOf(e.parent) == inode.Root {
-			path := make([]byte, 0, 256)
-			for i := range names {
-				path = append(append(path, '/'), names[len(names)-1-i]...)
-			}
-			return located{string(path), slot}
+		if o.edges = append(o.edges, edge); s.numberOf(e.parent) == inode.Root {
+			return located{o.extend(ObservedPath{}, o.edges...), slot}
 		}
 		edge = s.inodes.at(e.parent).name
 	}
 	return located{}
+}
+
+// extend appends the names of edges to a path, the last one first.
+func (o *Observer) extend(p ObservedPath, edges ...uint32) ObservedPath {
+	if p.Cut {
+		return p
+	}
+	text := append(make([]byte, 0, 256), p.Text...)
+	for _, edge := range slices.Backward(edges) {
+		name := o.s.nameOf(o.s.edges.at(edge))
+		if len(text)+1+len(name) > MaxObservedPath {
+			return ObservedPath{Text: string(text), Cut: true}
+		}
+		text = append(append(text, '/'), name...)
+	}
+	return ObservedPath{Text: string(text)}
 }
 
 // pathBelow reports whether a path is dir or lies below it, and returns the rest.
@@ -238,7 +262,7 @@ func pathBelow(path, dir string) (rest string, ok bool) {
 }
 
 func (o *Observer) inside(p located) bool {
-	_, ok := pathBelow(p.path, o.Top)
+	_, ok := pathBelow(p.path.Text, o.Top)
 	return ok
 }
 
@@ -247,8 +271,8 @@ func (o *Observer) clip(p located) located {
 	if o.inside(p) {
 		return p
 	}
-	rest, ok := pathBelow(o.Top, p.path)
-	if !ok {
+	rest, ok := pathBelow(o.Top, p.path.Text)
+	if !ok || p.path.Cut {
 		return located{}
 	}
 	for name := range strings.SplitSeq(rest[1:], "/") {
@@ -258,16 +282,18 @@ func (o *Observer) clip(p located) located {
 		}
 		p.slot = o.s.edges.at(edge).child
 	}
-	return located{o.Top, p.slot}
+	return located{ObservedPath{Text: o.Top}, p.slot}
 }
 
-func (o *Observer) report(kind ChangeKind, p located, from string) {
+func (o *Observer) report(kind ChangeKind, p located) { o.reportFrom(kind, p, ObservedPath{}) }
+
+func (o *Observer) reportFrom(kind ChangeKind, p located, from ObservedPath) {
 	o.Report(Change{Kind: kind, Path: p.path, From: from, Attr: o.s.common(p.slot), By: &o.by})
 }
 
 func (o *Observer) reportRemoved(p located) {
 	if p = o.clip(p); p.slot != 0 {
-		o.report(NameRemoved, p, "")
+		o.report(NameRemoved, p)
 	}
 }
 
@@ -282,23 +308,33 @@ func (o *Observer) reportAdded(p located) {
 }
 
 // reportTree reports a directory before its names, and those in the order in which they were made.
-func (o *Observer) reportTree(p located) {
-	s := o.s
-	if o.report(o.adds, p, ""); s.inodes.at(p.slot).kind() != inode.Dir {
-		return
+func (o *Observer) reportTree(top located) {
+	type level struct {
+		located        // levels whose path is cut share its text
+		next    uint64 // the place from which names are still to be reported
 	}
-	names := s.entriesOf(p.slot)
-	s.nodes.ascend(&names, 0, maxPlace, func(_ uint64, edge uint32) bool {
-		if e := s.edges.at(edge); s.numberOf(e.child) != o.Skip {
-			o.reportTree(located{p.path + "/" + string(s.nameOf(e)), e.child})
+	var levels []level
+	s := o.s
+	visit := func(p located) {
+		if o.report(o.adds, p); s.inodes.at(p.slot).kind() == inode.Dir {
+			levels = append(levels, level{located: p})
 		}
-		return true
-	})
+	}
+	for visit(top); len(levels) > 0; {
+		dir := &levels[len(levels)-1]
+		names := s.entriesOf(dir.slot)
+		name := s.nodes.ceiling(&names, dir.next)
+		if dir.next = name.key + 1; name.value == 0 {
+			levels = levels[:len(levels)-1]
+		} else if child := s.edges.at(name.value).child; s.numberOf(child) != o.Skip {
+			visit(located{o.extend(dir.path, name.value), child})
+		}
+	}
 }
 
 func (o *Observer) reportMoved(from, to located) {
 	if o.inside(from) && o.inside(to) {
-		o.report(NameRenamed, to, from.path)
+		o.reportFrom(NameRenamed, to, from.path)
 		return
 	}
 	o.reportRemoved(from)
@@ -307,7 +343,7 @@ func (o *Observer) reportMoved(from, to located) {
 
 func (o *Observer) reportExchanged(wasA, wasB located, a, b uint32) {
 	if o.inside(wasA) && o.inside(wasB) {
-		o.report(NamesExchanged, o.locate(b), wasA.path)
+		o.reportFrom(NamesExchanged, o.locate(b), wasA.path)
 		return
 	}
 	o.reportRemoved(wasA)
@@ -360,14 +396,14 @@ func (o *Observer) reportEdit(e *edit, sets bool) {
 	}
 	under := func(p located) {
 		if wrote && o.inside(p) {
-			o.report(DataWritten, p, "")
+			o.report(DataWritten, p)
 		}
 		if set && o.inside(p) {
-			o.report(AttrChanged, p, "")
+			o.report(AttrChanged, p)
 		}
 	}
 	if e.ino == inode.Root {
-		under(located{"/", slot})
+		under(located{ObservedPath{Text: "/"}, slot})
 	}
 	s.eachName(slot, func(edge uint32) bool { under(o.locate(edge)); return true })
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -50,21 +51,21 @@ func (m pathModel) put(top string, tree pathModel) {
 
 // apply refuses a change that does not fit the tree.
 func (m pathModel) apply(top string, c Change) error {
-	old, exists := m[c.Path]
+	old, exists := m[c.Path.Text]
 	adds := c.Kind < NameRemoved || c.Kind == NameRenamed
 	switch {
-	case adds == exists, adds && c.Path != top && m[path.Dir(c.Path)].kind != inode.Dir:
-		return fmt.Errorf("%s exists: %t", c.Path, exists)
-	case c.From != "" && m[c.From].ino != c.Attr.Ino, c.From == "" && exists && old.ino != c.Attr.Ino:
-		return fmt.Errorf("%s or %q is another inode", c.Path, c.From)
+	case adds == exists, adds && c.Path.Text != top && m[path.Dir(c.Path.Text)].kind != inode.Dir:
+		return fmt.Errorf("%s exists: %t", c.Path.Text, exists)
+	case c.From.Text != "" && m[c.From.Text].ino != c.Attr.Ino, c.From.Text == "" && exists && old.ino != c.Attr.Ino:
+		return fmt.Errorf("%s or %q is another inode", c.Path.Text, c.From.Text)
 	case c.Kind == NameRemoved:
-		m.cut(c.Path)
-	case c.From != "":
-		moved, other := m.cut(c.From), m.cut(c.Path)
-		m.put(c.Path, moved)
-		m.put(c.From, other)
+		m.cut(c.Path.Text)
+	case c.From.Text != "":
+		moved, other := m.cut(c.From.Text), m.cut(c.Path.Text)
+		m.put(c.Path.Text, moved)
+		m.put(c.From.Text, other)
 	default:
-		m[c.Path] = modelOf(&c.Attr)
+		m[c.Path.Text] = modelOf(&c.Attr)
 	}
 	return nil
 }
@@ -148,7 +149,7 @@ func TestObserverReports(t *testing.T) {
 	var lines []string
 	o, s := &Observer{Top: "/in"}, loaded(t, saved(t, c.kept))
 	o.Report = func(c Change) {
-		line := strings.Fields("- create link clone restore remove rename exchange write attr")[c.Kind] + " " + c.Path
+		line := strings.Fields("- create link clone restore remove rename exchange write attr")[c.Kind] + " " + c.Path.Text
 		if c.By.Known {
 			line += fmt.Sprintf(" %d@%s", c.By.Uid, c.By.Host)
 		}
@@ -179,4 +180,57 @@ func TestObserverReports(t *testing.T) {
 	expect(&Snapshot{Source: c.at("/in/d"), Parent: in, Name: "c", Most: 100})
 	expect(&SnapshotEnd{}, "clone /in/c 0@h", "clone /in/c/f 0@h")
 	expect(&Rename{Parent: inode.Root, Name: "in", NewParent: inode.Root, NewName: "gone"}, "remove /in")
+}
+
+// TestObserverOfADeepTree: neither paths nor memory grow with the square of the depth.
+func TestObserverOfADeepTree(t *testing.T) {
+	const depth = 10_000
+	name := strings.Repeat("n", 255)
+	var changes []Change
+	s := New(0)
+	mkdir := func(parent inode.Ino, name string) inode.Ino {
+		return s.Apply(&Entry{Op: &Make{Parent: parent, Name: name, What: inode.Dir}}).Ino
+	}
+	dirs := []inode.Ino{mkdir(inode.Root, "out")}
+	for range depth {
+		dirs = append(dirs, mkdir(dirs[len(dirs)-1], name))
+	}
+	observe := func(top string, op Op) {
+		changes = changes[:0]
+		o := &Observer{Top: top, Report: func(c Change) { changes = append(changes, c) }}
+		if r := o.Apply(s, &Entry{Op: op}); r.Code != 0 {
+			t.Fatal(r.Code)
+		}
+	}
+	top, longest := "/"+name, strings.Repeat("/"+name, MaxObservedPath/256)
+	cut := ObservedPath{Text: longest, Cut: true}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	observe(top, &Rename{Parent: dirs[0], Name: name, NewParent: inode.Root, NewName: name})
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; len(changes) != depth || used > 1<<30 {
+		t.Fatalf("%d changes in %d bytes", len(changes), used)
+	}
+	for i, c := range changes {
+		want := cut
+		if size := (i + 1) * 256; size <= MaxObservedPath {
+			want = ObservedPath{Text: longest[:size]}
+		}
+		if c.Path != want || c.Attr.Ino != dirs[i+1] {
+			t.Fatalf("level %d: %+v", i, c)
+		}
+	}
+	observe(top, &Rename{Parent: dirs[depth-1], Name: name, NewParent: dirs[1], NewName: "up"})
+	if len(changes) != 1 || changes[0].From != cut || changes[0].Path != (ObservedPath{Text: top + "/up"}) {
+		t.Errorf("a rename from the depth: %+v", changes)
+	}
+
+	// What is left of a path beside Top is that of a directory above Top.
+	beside := mkdir(dirs[15], "b")
+	mkdir(mkdir(beside, name), "top")
+	observe(longest[:15*256]+"/b/top", &Rename{Parent: beside, Name: name, NewParent: beside, NewName: "m" + name[1:]})
+	if len(changes) != 0 {
+		t.Errorf("a rename outside: %+v", changes)
+	}
 }

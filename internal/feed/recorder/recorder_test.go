@@ -151,7 +151,7 @@ func (x *script) end() feed.End {
 	return end
 }
 
-// expect waits for as many records as it is given: the path of each, or "gap".
+// expect waits for as many records as it is given: the path of each, "below" and a directory, or "gap".
 func (x *script) expect(want ...string) {
 	x.t.Helper()
 	r, err := feed.Open(x.files(), nil)
@@ -167,6 +167,8 @@ func (x *script) expect(want ...string) {
 				x.t.Fatal(err)
 			case rec.Kind == feed.Gap:
 				got = append(got, "gap")
+			case rec.Below != "":
+				got = append(got, rec.Path+"below "+rec.Below)
 			default:
 				got = append(got, rec.Path)
 			}
@@ -191,7 +193,7 @@ func TestRecorder(t *testing.T) {
 	for name, test := range map[string]func(*script){
 		"killed-within-a-batch": killedWithinABatch, "pruned": pruned, "idle-and-pruned": idleAndPruned,
 		"recovered": recovered, "another-history": anotherHistory, "expiry": expiry, "refusals": refusals,
-		"voter-stands-still": voterStandsStill, "removed": removed,
+		"voter-stands-still": voterStandsStill, "removed": removed, "deep": deep,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -210,6 +212,19 @@ func killedWithinABatch(x *script) {
 	x.do(create("d"))
 	defer x.start("records")()
 	x.expect("/a", "/b\xff", "/c", "/d")
+}
+
+func deep(x *script) {
+	defer x.start("records")()
+	var want []string
+	dir, name := inode.Root, strings.Repeat("n", 255)
+	for path := "/" + name; len(path) <= state.MaxObservedPath; path += "/" + name {
+		x.do(&state.Make{Parent: dir, Name: name, What: inode.Dir})
+		dir, _ = x.state.Lookup(dir, name)
+		want = append(want, path)
+	}
+	x.do(&state.Make{Parent: dir, Name: "f", What: inode.File})
+	x.expect(append(want, "below "+want[len(want)-1])...)
 }
 
 func pruned(x *script) {

@@ -52,11 +52,13 @@ func (t *translator) record(c state.Change) {
 		return
 	}
 	r := &feed.Record{
-		Cursor: t.next(), Time: time.Unix(0, t.time).UTC(), Kind: kinds[c.Kind], Path: c.Path, From: c.From,
+		Cursor: t.next(), Time: time.Unix(0, t.time).UTC(), Kind: kinds[c.Kind],
 		Type: a.Kind.String(), Inode: statino.Numbering{}.OfIno(a.Ino), Mode: fmt.Sprintf("%04o", a.Mode),
 		Owner: &a.Uid, Group: &a.Gid,
 		Host: by.Host, Mount: by.Mount, Credential: by.Credential, Pid: by.Pid, Command: by.Command,
 	}
+	r.Path, r.Below = wholeOrBelow(c.Path)
+	r.From, r.FromBelow = wholeOrBelow(c.From)
 	if a.Kind == inode.File {
 		r.Size = &a.Size
 	}
@@ -64,6 +66,14 @@ func (t *translator) record(c state.Change) {
 		r.Uid = new(by.Uid)
 	}
 	t.emit(r)
+}
+
+// wholeOrBelow keeps a cut path out of the field of whole ones, where a reader would take it for the directory's.
+func wholeOrBelow(p state.ObservedPath) (whole, below string) {
+	if p.Cut {
+		return "", p.Text
+	}
+	return p.Text, ""
 }
 
 func gap(at feed.Cursor, reason string) *feed.Record {

@@ -18,6 +18,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/feed/recorder"
+	"github.com/varvefs/varve/master/state"
 )
 
 const (
@@ -80,6 +81,8 @@ func recorderConfig(f *conf.File) (recorder.Config, error) {
 		return cfg, errors.New("name the feed's directory with --to or changes.to, such as /audit")
 	case !path.IsAbs(cfg.Of) || !path.IsAbs(cfg.To):
 		return cfg, errors.New("changes.of and changes.to must be paths from the root of the file system, such as /audit")
+	case len(cfg.Of) > state.MaxObservedPath:
+		return cfg, fmt.Errorf("changes.of is longer than %d bytes", state.MaxObservedPath)
 	case cfg.To == "/" || strings.HasPrefix(cfg.Of+"/", cfg.To+"/"):
 		return cfg, fmt.Errorf("a feed in %s cannot have the changes of %s; give it a directory of its own", cfg.To, cfg.Of)
 	}
