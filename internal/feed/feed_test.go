@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -125,6 +126,11 @@ func TestReader(t *testing.T) {
 		{"behind the newest", "h0 1 2", &Cursor{Seq: 2}, "end"},
 		{"killed recorders", "h0 1 ~||~|h1 2 ~", nil, "1 2 end"},
 		{"a recorder without the lock", "h0 1 2 3|h1 2 3 4", nil, "1 2 3 4 end"},
+		{"its successor is not as far yet", "h0 1 2 3|h1 2", nil, "1 2 3 end"},
+		{"behind a cursor that only it has written", "h0 1 2 3|h1 2", &Cursor{Seq: 3}, "end"},
+		{"behind a cursor that neither has", "h0 1 2 3|h1 2", &Cursor{Seq: 4}, "gap"},
+		{"a backup takes back what was read", "h0 1 2 3|h1 gx2", nil, "1 2 3 gap"},
+		{"behind an earlier gap", "h0 g1 2 3", &Cursor{Seq: 2}, "3 end"},
 		{"damage that was written again", "h0 1 ! 3|h1 2 3", nil, "1 2 3 end"},
 		{"damage", "h0 1 ! 3", nil, "1 damage"},
 		{"damage before the cursor", "h0 1 ! 3", &Cursor{Seq: 3}, "damage"},
@@ -180,6 +186,34 @@ func TestReaderFollows(t *testing.T) {
 	expect("gap")
 	check(t, os.WriteFile(name(2), text("h0"), 0o600))
 	expect("gap")
+}
+
+// listed counts the listings of a directory.
+type listed struct {
+	fstest.MapFS
+	times int
+}
+
+func (l *listed) ReadDir(name string) ([]fs.DirEntry, error) {
+	l.times++
+	return l.MapFS.ReadDir(name)
+}
+
+func TestWaitingReaderSeldomLists(t *testing.T) {
+	dir := &listed{MapFS: fstest.MapFS{SegmentName(1): {Data: text("h0")}}}
+	r, err := Open(dir, nil)
+	check(t, err)
+	drain(r)
+	dir.times, dir.MapFS[SegmentName(3)] = 0, &fstest.MapFile{Data: text("h0 1")}
+	for range listEvery {
+		drain(r)
+	}
+	if dir.times != 0 {
+		t.Errorf("%d listings", dir.times)
+	}
+	if got := drain(r); got != "1 end" {
+		t.Errorf("behind a number that is left out: %q", got)
+	}
 }
 
 func TestEndOf(t *testing.T) {

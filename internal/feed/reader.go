@@ -15,7 +15,8 @@ type Reader struct {
 	dir     fs.FS
 	segment *segment
 	after   Cursor // of the last record that it has returned, or that it was opened with
-	reached uint64 // Seq of the last line that it has read
+	found   bool   // it has read a line with that cursor
+	before  uint64 // the segment before the first one that it has read; 0: there is none, or it has gone back to it
 }
 
 // Open returns a reader of the records behind a cursor, or with nil of all that the feed has.
@@ -28,7 +29,7 @@ func Open(dir fs.FS, after *Cursor) (*Reader, error) {
 		slices.Reverse(numbers)
 	}
 	failure := ErrNoFeed
-	for _, number := range numbers {
+	for i, number := range numbers {
 		s, err := openSegment(dir, number)
 		if errors.Is(err, fs.ErrNotExist) { // it has expired meanwhile
 			continue
@@ -41,6 +42,9 @@ func Open(dir fs.FS, after *Cursor) (*Reader, error) {
 				after = &first.Cursor
 			}
 			r := &Reader{dir: dir, segment: s, after: *after}
+			if i+1 < len(numbers) && numbers[i+1] < number {
+				r.before = numbers[i+1]
+			}
 			if _, err = r.isNew(first); err == nil {
 				return r, nil
 			}
@@ -78,13 +82,16 @@ func (r *Reader) Next() (*Record, []byte, error) {
 }
 
 // isNew reports whether a line is the next record. Older ones precede the cursor, or were also written by a recorder
-// that had lost its lock.
+// that had lost its lock. But an older gap behind the cursor is that of a backup which has taken the feed back.
 func (r *Reader) isNew(l *Line) (bool, error) {
-	switch r.reached = l.Cursor.Seq; {
-	case l.Cursor.Seq < r.after.Seq, l.Cursor == r.after:
+	switch older := l.Cursor.Seq < r.after.Seq; {
+	case l.Cursor == r.after:
+		r.found = true
 		return false, nil
-	case l.Cursor.Seq == r.after.Seq:
+	case l.Cursor.Seq == r.after.Seq, older && r.found && l.Kind == Gap:
 		return false, r.errForeign()
+	case older:
+		return false, nil
 	case l.Checkpoint != nil:
 		return false, fmt.Errorf("%w: the records behind the cursor %s have expired, or are damaged", ErrGap, r.after)
 	}
@@ -99,27 +106,31 @@ func (r *Reader) errForeign() error {
 func (r *Reader) nextLine() (*Line, error) {
 	for {
 		l, end := r.segment.next()
-		if !ended(end) {
+		if !ended(end) || r.segment.stillLast(r.dir) {
 			return l, end
 		}
 		numbers, err := Segments(r.dir)
 		if err != nil {
 			return nil, err
 		}
-		i, exists := slices.BinarySearch(numbers, r.segment.number)
-		if exists {
-			i++
-		}
-		if i == len(numbers) {
-			if !exists || r.segment.replaced(r.dir) || r.reached < r.after.Seq && !errors.Is(end, ErrDamaged) {
-				return nil, r.errForeign()
-			}
+		var number uint64
+		switch i, _ := slices.BinarySearch(numbers, r.segment.number+1); {
+		case i < len(numbers):
+			number = numbers[i]
+		case r.segment.gone(r.dir):
+			return nil, r.errForeign()
+		case r.found || errors.Is(end, ErrDamaged):
+			r.segment.unlisted = listEvery
 			return nil, end
+		case r.before == 0:
+			return nil, r.errForeign()
+		default: // a recorder that had lost its lock may have come further than its successor has yet
+			number, r.before = r.before, 0
 		}
 		if l, err := r.segment.next(); !ended(err) { // it may have grown before the next one was begun
 			return l, err
 		}
-		next, err := openSegment(r.dir, numbers[i])
+		next, err := openSegment(r.dir, number)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {

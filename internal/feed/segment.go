@@ -45,6 +45,8 @@ type segment struct {
 	lines  int    // that were valid
 	at     Cursor // of the last of them
 	damage error
+
+	unlisted int // how often stillLast may say yes before the directory is listed again
 }
 
 func openSegment(dir fs.FS, number uint64) (*segment, error) {
@@ -57,12 +59,27 @@ func openSegment(dir fs.FS, number uint64) (*segment, error) {
 
 func (s *segment) close() { _ = s.file.Close() } // it was only read
 
-// replaced reports whether the name of the file is now that of another, as in a feed that was removed and begun anew.
-func (s *segment) replaced(dir fs.FS) bool {
+// gone reports whether the file has lost its name, perhaps to another, as in a feed that was removed and begun anew.
+func (s *segment) gone(dir fs.FS) bool {
 	open, _ := s.file.Stat()
 	named, err := fs.Stat(dir, SegmentName(s.number))
 	knowsInodes := os.SameFile(open, open)
-	return err == nil && knowsInodes && !os.SameFile(open, named)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && knowsInodes && !os.SameFile(open, named)
+}
+
+// listEvery is how often a reader may come to the end of the feed without listing the directory.
+const listEvery = 100
+
+// stillLast spares a reader that waits most listings. It overlooks later segments if the very next one was removed.
+func (s *segment) stillLast(dir fs.FS) bool {
+	if s.unlisted > 0 {
+		s.unlisted--
+		if _, err := fs.Stat(dir, SegmentName(s.number+1)); errors.Is(err, fs.ErrNotExist) && !s.gone(dir) {
+			return true
+		}
+	}
+	s.unlisted = 0
+	return false
 }
 
 // ended reports whether an error of next only says that the segment has no further line.
