@@ -218,7 +218,7 @@ func TestWaitingReaderSeldomLists(t *testing.T) {
 
 func TestEndOf(t *testing.T) {
 	dir := fstest.MapFS{SegmentName(4): {Data: text("h0 1 h1 2 ~")}, SegmentName(5): {}}
-	if end, err := EndOf(dir); err != nil || end != (End{Cursor{Seq: 2}, Checkpoint{Format: Format, Seq: 1}, 5}) {
+	if end, err := EndOf(dir); err != nil || end != (End{Cursor{Seq: 2}, Checkpoint{Format: Format, Seq: 1}, 5, 4}) {
 		t.Errorf("%+v, %v", end, err)
 	}
 	dir[SegmentName(6)] = &fstest.MapFile{Data: []byte(`{"cursor":"2-0","checkpoint":{"format":2}}` + "\n")}

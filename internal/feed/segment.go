@@ -125,6 +125,7 @@ type End struct {
 	Cursor     Cursor     // of the newest record
 	Checkpoint Checkpoint // the newest one
 	Segment    uint64     // the highest number in use; also with ErrNoFeed
+	Written    uint64     // the segment that has Cursor; later ones have no line
 }
 
 // EndOf reads the newest segment that has a line.
@@ -149,6 +150,7 @@ func EndOf(dir fs.FS) (end End, _ error) {
 			return end, err
 		}
 		if end.Cursor = s.at; s.lines > 0 {
+			end.Written = number
 			return end, nil
 		}
 	}

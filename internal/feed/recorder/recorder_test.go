@@ -22,10 +22,12 @@ import (
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/feed"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/wire"
 )
 
 func TestMain(m *testing.M) { rig.Main(m) }
@@ -47,7 +49,7 @@ type site struct {
 }
 
 func newSite(t testing.TB, servers int) *site {
-	c := rig.Start(t, rig.Options{Servers: servers, Light: servers == 1, LocalMaster: true, LocalServers: true})
+	c := rig.Start(t, rig.Options{Servers: servers, Light: servers == 1, LocalMaster: true, LocalServers: true, Trash: time.Hour})
 	s := &site{Cluster: c, client: c.Client(t)}
 	s.root = fsys.New(s.client, inode.Cred{})
 	return s
@@ -194,6 +196,7 @@ func TestRecorder(t *testing.T) {
 		"killed-within-a-batch": killedWithinABatch, "pruned": pruned, "idle-and-pruned": idleAndPruned,
 		"recovered": recovered, "another-history": anotherHistory, "expiry": expiry, "refusals": refusals,
 		"voter-stands-still": voterStandsStill, "removed": removed, "deep": deep,
+		"full-quota": fullQuota, "empty-segments": emptySegments,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -291,6 +294,63 @@ func expiry(x *script) {
 	if _, err := feed.Open(x.files(), &first); !errors.Is(err, feed.ErrGap) {
 		x.t.Errorf("an expired cursor: %v", err)
 	}
+}
+
+func (x *script) expectSegments(want ...uint64) {
+	x.t.Helper()
+	if got, err := feed.Segments(x.files()); err != nil || !slices.Equal(got, want) {
+		x.t.Fatalf("the segments are %v, %v; want %v", got, err, want)
+	}
+}
+
+func fullQuota(x *script) {
+	ctx := x.t.Context()
+	x.start("records")()
+	x.do(create("a"))
+	stop := x.start("records")
+	x.expect("/a")
+	stop()
+	x.expectSegments(1, 2)
+	dir, err := x.root.Stat(ctx, "."+x.To)
+	check(x.t, err)
+	quota := wire.QuotaArgs{Ino: uint64(attrOf(dir).Ino), Of: wire.QuotaOfDir}
+	var info wire.QuotaInfo
+	ask := func(what string) {
+		args, _ := json.Marshal(quota)
+		answer, err := x.client.Ask(ctx, attrOf(dir).Ino, what, args)
+		check(x.t, errors.Join(err, json.Unmarshal(answer, &info)))
+	}
+	ask(wire.AskGetQuota)
+	quota.Hard = map[string]*uint64{"inodes": new(info.Used["inodes"])}
+	ask(wire.AskSetQuota)
+
+	x.do(create("b"))
+	defer x.start("quota")()
+	for _, number := range []uint64{2, 1} {
+		check(x.t, x.root.Chtimes(ctx, "."+x.To+"/"+feed.SegmentName(number), time.Time{}, time.Now().Add(-2*x.Keep)))
+	}
+	rig.Eventually(x.t, "only the new segment is left", func() bool {
+		numbers, _ := feed.Segments(x.files())
+		return slices.Equal(numbers, []uint64{3})
+	})
+	x.expect("/b")
+
+	trashed := func(name string) bool { _, err := x.root.Stat(ctx, inode.TrashName+x.To+"/"+name); return err == nil }
+	check(x.t, errors.Join(x.root.WriteFile(ctx, "."+x.To+"/other", []byte{1}, 0o600), x.root.Remove(ctx, "."+x.To+"/other")))
+	rig.Eventually(x.t, "the directory has a trash", func() bool { return trashed("other") })
+	if trashed(feed.SegmentName(1)) {
+		x.t.Error("an expired segment is in the trash")
+	}
+}
+
+func emptySegments(x *script) {
+	x.start("records")()
+	for number := range uint64(3) {
+		check(x.t, x.root.WriteFile(x.t.Context(), "."+x.To+"/"+feed.SegmentName(2+number), nil, 0o644))
+	}
+	x.Keep = time.Nanosecond
+	x.start("records")()
+	x.expectSegments(1, 4)
 }
 
 func removed(x *script) {

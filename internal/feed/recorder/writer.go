@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/client/fsys"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/feed"
+	"github.com/varvefs/varve/wire"
 )
 
 const (
@@ -31,6 +32,7 @@ const (
 type writer struct {
 	feed.End // with what is in buffer
 	cfg      *Config
+	client   *client.Client
 	top      *fsys.Root // of the file system
 	root     *fsys.Root // of the feed
 	dir      inode.Ino
@@ -41,13 +43,11 @@ type writer struct {
 	size   int
 	begun  time.Time
 	err    error // the first one; nothing is written behind it
-
-	expiredIn uint64 // the segment during which expire was last called
 }
 
 // openWriter makes the directory if need be.
 func openWriter(ctx context.Context, c *client.Client, cfg *Config) (*writer, error) {
-	w := &writer{cfg: cfg, top: fsys.New(c, inode.Cred{}).NoSymlinks()}
+	w := &writer{cfg: cfg, client: c, top: fsys.New(c, inode.Cred{}).NoSymlinks()}
 	err := w.openDir(ctx, cfg.To)
 	if errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENOTDIR) {
 		err = fmt.Errorf("%w: %s is no directory, or its path has a symbolic link", ErrRefused, cfg.To)
@@ -91,6 +91,7 @@ func attrOf(info fs.FileInfo) *inode.Attr {
 }
 
 // acquire takes the lock, and finds the end of the feed or returns feed.ErrNoFeed. It calls waiting if it has to wait.
+// It removes what has expired, since a full quota may allow no write before that.
 func (w *writer) acquire(ctx context.Context, waiting func()) error {
 	err := w.lock.Flock(ctx, syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -103,7 +104,10 @@ func (w *writer) acquire(ctx context.Context, waiting func()) error {
 	if err != nil {
 		return err
 	}
-	return w.findEnd(ctx)
+	if err = w.findEnd(ctx); err != nil && !errors.Is(err, feed.ErrNoFeed) {
+		return err
+	}
+	return cmp.Or(w.expire(ctx), err)
 }
 
 func (w *writer) findEnd(ctx context.Context) (err error) {
@@ -188,8 +192,9 @@ func (w *writer) commit(ctx context.Context, k feed.Checkpoint) error {
 	if w.err = w.write(ctx); w.err == nil {
 		w.Checkpoint, w.err = k, w.file.Sync()
 	}
-	if w.err == nil && w.expiredIn != w.Segment {
-		w.err, w.expiredIn = w.expire(ctx), w.Segment
+	if w.err == nil && w.Written != w.Segment {
+		w.Written = w.Segment
+		w.err = w.expire(ctx)
 	}
 	if w.err == nil && (w.size >= segmentBytes || time.Since(w.begun) >= w.cfg.Keep/segmentShare) {
 		w.err, w.file = w.file.Close(), nil
@@ -197,17 +202,33 @@ func (w *writer) commit(ctx context.Context, k feed.Checkpoint) error {
 	return w.err
 }
 
-// expire removes the oldest segments, as far as their last line is older than keep. The writer's own stays.
+// expire removes the oldest segments, as far as their last line is older than keep, and the empty ones that failed
+// attempts have left. It spares the newest one with a line, and the last one, at which readers may wait.
 func (w *writer) expire(ctx context.Context) error {
 	numbers, err := feed.Segments(w.root.FS(ctx))
+	if err != nil {
+		return err
+	}
+	older, _ := slices.BinarySearch(numbers, w.Written)
+	later, _ := slices.BinarySearch(numbers, w.Written+1)
+	return errors.Join(
+		w.removeWhile(ctx, numbers[:older], func(f fs.FileInfo) bool { return time.Since(f.ModTime()) >= w.cfg.Keep }),
+		w.removeWhile(ctx, numbers[later:max(later, len(numbers)-1)], func(f fs.FileInfo) bool { return f.Size() == 0 }))
+}
+
+// removeWhile bypasses the trash, which would keep the space for longer than Config.Keep.
+func (w *writer) removeWhile(ctx context.Context, numbers []uint64, due func(fs.FileInfo) bool) error {
 	for _, number := range numbers {
 		info, err := w.root.Stat(ctx, feed.SegmentName(number))
-		if err != nil || number >= w.Segment || time.Since(info.ModTime()) < w.cfg.Keep {
+		if err != nil || !due(info) {
 			return err
 		}
-		if err := w.root.Remove(ctx, feed.SegmentName(number)); err != nil {
+		if _, err := w.client.SetAttr(ctx, attrOf(info).Ino, wire.SetAttr{Valid: wire.SetTrash}); err != nil {
+			return fmt.Errorf("set the trash time of %s: %w", info.Name(), err)
+		}
+		if err := w.root.Remove(ctx, info.Name()); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }
