@@ -61,7 +61,8 @@ type recorder struct {
 // Run records until ctx ends, and then returns nil. It waits while another recorder has the feed, and starts again after
 // any error but ErrRefused and codec.ErrNewer. c must have the cluster key.
 func Run(ctx context.Context, c *client.Client, cfg Config) error {
-	r := &recorder{Config: cfg, client: c, voter: voter{dir: cfg.Dir, cluster: c.Cluster(), patience: cfg.Patience}}
+	r := &recorder{Config: cfg, client: c}
+	r.voter = voter{dir: cfg.Dir, log: cfg.Log, cluster: c.Cluster(), patience: cfg.Patience}
 	r.publish(wire.FeedReport{Time: time.Now().UnixNano()})
 	ctx, stop := context.WithCancel(ctx)
 	var reporter sync.WaitGroup

@@ -196,7 +196,7 @@ func TestRecorder(t *testing.T) {
 		"killed-within-a-batch": killedWithinABatch, "pruned": pruned, "idle-and-pruned": idleAndPruned,
 		"recovered": recovered, "another-history": anotherHistory, "expiry": expiry, "refusals": refusals,
 		"voter-stands-still": voterStandsStill, "removed": removed, "deep": deep,
-		"full-quota": fullQuota, "empty-segments": emptySegments,
+		"full-quota": fullQuota, "empty-segments": emptySegments, "damaged-image": damagedImage,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -247,6 +247,15 @@ func idleAndPruned(x *script) {
 	})
 	x.do(create("a"))
 	defer x.start("records")()
+	x.expect("/a")
+}
+
+func damagedImage(x *script) {
+	x.prune(func() {})
+	x.do(&state.Nop{})
+	check(x.t, os.WriteFile(image.At(x.Dir, x.index).Path, []byte("damaged"), 0o600))
+	defer x.start("records")()
+	x.do(create("a"))
 	x.expect("/a")
 }
 

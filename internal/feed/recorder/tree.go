@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"runtime"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/internal/feed"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
@@ -23,6 +25,7 @@ var errDiverged = errors.New("the changelog does not continue the feed")
 // voter is the master or metalogger whose files are read.
 type voter struct {
 	dir      string
+	log      *slog.Logger
 	cluster  string        // to which it must belong
 	patience time.Duration // see Config
 	leader   atomic.Uint64 // how far the leader's changelog is known to go
@@ -38,24 +41,26 @@ type tree struct {
 	waited time.Duration // for an entry that the leader has
 }
 
-// loadTree loads the newest image that ends at or before an entry. Without one it starts as every changelog does.
+// loadTree loads the newest whole image that ends at or before an entry. Without one it starts as every changelog does.
 func (v *voter) loadTree(atMost uint64) (*tree, error) {
 	runtime.GC() // frees an earlier tree, which lies outside the heap
 	images, err := image.List(v.dir)
 	if err != nil {
 		return nil, err
 	}
-	t := &tree{voter: v}
-	i := slices.IndexFunc(images, func(f image.File) bool { return f.Index <= atMost })
-	if i >= 0 {
-		t.index = images[i].Index
+	t := &tree{voter: v, state: state.New(0)}
+	for _, f := range slices.DeleteFunc(images, func(f image.File) bool { return f.Index > atMost }) {
+		s, _, _, err := image.LoadAt(v.dir, f.Index)
+		if err == nil {
+			t.state, t.index = s, f.Index
+			break
+		} else if errors.Is(err, codec.ErrNewer) {
+			return nil, err
+		}
+		v.log.Error("image cannot be used; trying an older one", "err", err)
+		runtime.GC()
 	}
 	if t.tail, err = journal.OpenTail(filepath.Join(v.dir, "log"), t.index); err != nil {
-		return nil, err
-	}
-	if i < 0 {
-		t.state = state.New(0)
-	} else if t.state, _, _, err = image.LoadAt(v.dir, t.index); err != nil {
 		return nil, err
 	}
 	return t, t.checkCluster()
