@@ -188,7 +188,7 @@ var rooms = map[string][]string{
 	"segment/internal/iosched":  {},
 
 	"internal/feed":          {"codec"},
-	"internal/feed/recorder": {"inode", "codec", "wire", "client/...", "master/state", "master/image", "master/journal", "internal/feed", "internal/mount/statino"},
+	"internal/feed/recorder": {"inode", "codec", "status", "wire", "client/...", "master/state", "master/image", "master/journal", "internal/feed", "internal/mount/statino"},
 
 	"internal/moosefs":          {"inode", "status"},
 	"internal/moosefs/transfer": {"chunk", "inode", "status", "wire", "admin", "client", "master/state", "internal/mirror/...", "internal/moosefs/..."},

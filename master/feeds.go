@@ -13,7 +13,7 @@ func (l *loop) askFeedReport(q *request, args wire.FeedReport) (*wire.FeedReply,
 	if q.s.recorder.FeedReport = args; args.Index == l.index {
 		q.s.recorder.CaughtUp = l.now.UnixNano()
 	}
-	return &wire.FeedReply{Index: l.index}, nil
+	return &wire.FeedReply{Index: l.index, Leap: l.st.Leapt()}, nil
 }
 
 // observeFeeds describes the feeds whose recorders have a session.

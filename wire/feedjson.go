@@ -14,9 +14,10 @@ type FeedReport struct {
 	Failure string `json:"failure,omitempty"` // of its last attempt, until another one records
 }
 
-// FeedReply lets a recorder notice that the voter whose changelog it reads has fallen behind.
+// FeedReply lets a recorder notice that the voter whose changelog it reads has fallen behind, or is of a lost history.
 type FeedReply struct {
 	Index uint64 `json:"index"` // of the last entry that the leader has applied
+	Leap  uint64 `json:"leap"`  // the epoch in which its changelog last began anew; 0: never
 }
 
 // FeedStatus is a feed of changes, as its recorders have reported to this leader.

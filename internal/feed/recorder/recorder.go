@@ -19,6 +19,7 @@ import (
 	"github.com/varvefs/varve/internal/feed"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -101,15 +102,27 @@ func (r *recorder) publish(p wire.FeedReport) {
 	r.progress.Store(&p)
 }
 
-// report ignores errors: a leader of an older release does not know the question, and the feed needs no answer.
+// report ignores errors, since attempt has asked for what the feed depends on.
 func (r *recorder) report(ctx context.Context) {
 	for ; ctx.Err() == nil; sleep(ctx, reportEvery) {
-		var reply wire.FeedReply
-		args, _ := json.Marshal(r.progress.Load())
-		if answer, err := r.client.Ask(ctx, 0, wire.AskFeedReport, args); err == nil && json.Unmarshal(answer, &reply) == nil {
-			r.voter.leader.Store(reply.Index)
-		}
+		_ = r.askLeader(ctx)
 	}
+}
+
+// askLeader sends the progress, and notes how far the leader's changelog goes.
+func (r *recorder) askLeader(ctx context.Context) error {
+	args, _ := json.Marshal(r.progress.Load())
+	answer, err := r.client.Ask(ctx, 0, wire.AskFeedReport, args)
+	if status.CodeOf(err) == status.Unsupported {
+		return errors.New("the leader is of a release that has no feeds; upgrade the masters")
+	} else if err != nil {
+		return err
+	}
+	reply := new(wire.FeedReply)
+	if err = json.Unmarshal(answer, reply); err == nil {
+		r.voter.leader.Store(reply)
+	}
+	return err
 }
 
 // attempt takes the feed and records, until something fails.
@@ -124,10 +137,14 @@ func (r *recorder) attempt(ctx context.Context) error {
 		r.Log.Info("another recorder has the feed; standing by", "to", r.To)
 		r.Show("stands by")
 	})
-	if errors.Is(err, feed.ErrNoFeed) {
-		return r.beginAnew(ctx, w, "")
-	} else if err != nil {
+	isNew := errors.Is(err, feed.ErrNoFeed)
+	if err == nil || isNew {
+		err = r.askLeader(ctx) // only now: it may have waited for the lock across a recovery
+	}
+	if err != nil {
 		return err
+	} else if isNew {
+		return r.beginAnew(ctx, w, "")
 	}
 	switch err = r.resume(ctx, w); {
 	case errors.Is(err, errDiverged):

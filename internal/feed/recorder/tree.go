@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
 )
 
 // errDiverged says that the changelog is not the one from which the feed was written.
@@ -26,9 +27,9 @@ var errDiverged = errors.New("the changelog does not continue the feed")
 type voter struct {
 	dir      string
 	log      *slog.Logger
-	cluster  string        // to which it must belong
-	patience time.Duration // see Config
-	leader   atomic.Uint64 // how far the leader's changelog is known to go
+	cluster  string                         // to which it must belong
+	patience time.Duration                  // see Config
+	leader   atomic.Pointer[wire.FeedReply] // its last answer; there is one before a tree is loaded
 }
 
 // tree is a copy of the masters' state that follows the changelog of a voter.
@@ -73,7 +74,7 @@ func (t *tree) checkCluster() error {
 	return nil
 }
 
-// newestTree returns the tree behind all that the voter knows to be committed.
+// newestTree returns the tree behind all that the voter knows to be committed. That includes the leader's last Leap.
 func (v *voter) newestTree(ctx context.Context) (*tree, error) {
 	t, err := v.loadTree(math.MaxUint64)
 	for more := true; err == nil && (more || t.state.Cluster() == ""); {
@@ -84,6 +85,11 @@ func (v *voter) newestTree(ctx context.Context) (*tree, error) {
 
 // treeAt returns the tree of a checkpoint. It waits while the voter lacks that entry.
 func (v *voter) treeAt(ctx context.Context, k feed.Checkpoint) (*tree, error) {
+	if k.Leap < v.leader.Load().Leap { // entries behind the checkpoint count only if that Leap follows them
+		if _, err := v.newestTree(ctx); err != nil {
+			return nil, err
+		}
+	}
 	t, err := v.loadTree(k.Index)
 	for err == nil && t.index < k.Index && t.state.Leapt() <= k.Leap {
 		_, err = t.replay(ctx)
@@ -105,9 +111,15 @@ func (t *tree) replay(ctx context.Context) (more bool, err error) {
 	return true, ctx.Err()
 }
 
-// wait pauses after a step that has found no entry. It fails if the voter seems to be down or cut off.
+// wait pauses after a step that has found no entry. It fails if the voter seems to be down or cut off, or was left
+// behind by a recovery.
 func (t *tree) wait(ctx context.Context) error {
-	if t.index < t.leader.Load() {
+	leader := t.leader.Load()
+	if t.state.Leapt() < leader.Leap {
+		return fmt.Errorf("the changelog in %s ends before the masters were recovered, and may have changes that were undone",
+			t.dir)
+	}
+	if t.index < leader.Index {
 		if t.waited += interval; t.waited > t.patience {
 			return fmt.Errorf("the changelog in %s stands still at entry %d, behind the leader's", t.dir, t.index)
 		}

@@ -279,11 +279,17 @@ func TestFeedAfterABackup(t *testing.T) {
 	c.up()
 	lost := recordOne("/lost")
 	c.down()
-	c.sh(fmt.Sprintf("rm -r %[1]s; cp -a %[2]s %[1]s; %[3]s master recover --dir %[1]s --yes", master, backup, program))
+	c.sh(fmt.Sprintf("mv %[1]s %[1]s.old; cp -a %[2]s %[1]s; %[3]s master recover --dir %[1]s --yes", master, backup, program))
 	c.up()
 
 	if out, status := c.changes("/audit", "--follow", "--after", lost); status != 3 || out != "" {
 		t.Errorf("behind a cursor that the backup lacks: status %d, %q", status, out)
+	}
+	old := c.record("master.old", "/audit")
+	c.must(old.Await("it refuses the directory", func() bool { return strings.Contains(old.Log(), "were undone") }))
+	c.must(old.Stop(syscall.SIGTERM))
+	if out, status := c.changes("/audit", "--after", kept); status != 0 || out != "" {
+		t.Errorf("a recorder of the lost history has written: status %d, %q", status, out)
 	}
 	c.record("master", "/audit")
 	if out, status := c.changes("/audit", "--follow", "--after", kept); status != 3 || !strings.Contains(out, `"kind":"gap"`) {
