@@ -57,6 +57,7 @@ type recorder struct {
 	client   *client.Client
 	voter    voter
 	progress atomic.Pointer[wire.FeedReport]
+	failure  string // of the last attempt, until another one has written records or caught up with the leader
 }
 
 // Run records until ctx ends, and then returns nil. It waits while another recorder has the feed, and starts again after
@@ -78,14 +79,14 @@ func Run(ctx context.Context, c *client.Client, cfg Config) error {
 		if errors.Is(err, ErrRefused) || errors.Is(err, codec.ErrNewer) {
 			return err
 		}
-		p := *r.progress.Load()
-		if p.Failure == "" {
+		if r.failure == "" {
 			pause = firstPause
 		}
-		p.Standby, p.Failure = false, err.Error()
+		p := *r.progress.Load()
+		p.Standby, r.failure = false, err.Error()
 		r.publish(p)
 		r.Log.Error("the recorder has failed, and will start again", "err", err, "in", pause)
-		r.Show("has failed: " + p.Failure)
+		r.Show("has failed: " + r.failure)
 		sleep(ctx, pause)
 	}
 }
@@ -98,7 +99,7 @@ func sleep(ctx context.Context, d time.Duration) {
 }
 
 func (r *recorder) publish(p wire.FeedReport) {
-	p.Path, p.Of = r.To, r.Of
+	p.Path, p.Of, p.Failure = r.To, r.Of, r.failure
 	r.progress.Store(&p)
 }
 
@@ -159,7 +160,7 @@ func (r *recorder) attempt(ctx context.Context) error {
 // resume goes on behind the newest record.
 func (r *recorder) resume(ctx context.Context, w *writer) error {
 	k := w.Checkpoint
-	r.publish(wire.FeedReport{Index: k.Index, Time: k.Time, Failure: r.progress.Load().Failure})
+	r.publish(wire.FeedReport{Index: k.Index, Time: k.Time})
 	r.Log.Info("resuming the feed", "to", r.To, "cursor", w.Cursor, "entry", k.Index)
 	t, err := r.voter.treeAt(ctx, k)
 	if err != nil {
@@ -206,6 +207,9 @@ func (r *recorder) follow(ctx context.Context, t *tree, w *writer, seq uint64) e
 		}
 		if err != nil {
 			return err
+		}
+		if w.Checkpoint.Seq > seq || t.index >= t.leader.Load().Index {
+			r.failure = ""
 		}
 		if r.publish(wire.FeedReport{Index: t.index, Time: t.state.Time()}); !more {
 			if err := t.wait(ctx); err != nil {

@@ -335,6 +335,7 @@ func fullQuota(x *script) {
 
 	x.do(create("b"))
 	defer x.start("quota")()
+	rig.Eventually(x.t, "the status has the failure", x.hasFailed)
 	for _, number := range []uint64{2, 1} {
 		check(x.t, x.root.Chtimes(ctx, "."+x.To+"/"+feed.SegmentName(number), time.Time{}, time.Now().Add(-2*x.Keep)))
 	}
@@ -343,6 +344,7 @@ func fullQuota(x *script) {
 		return slices.Equal(numbers, []uint64{3})
 	})
 	x.expect("/b")
+	rig.Eventually(x.t, "the failure is over", func() bool { return !x.hasFailed() })
 
 	trashed := func(name string) bool { _, err := x.root.Stat(ctx, inode.TrashName+x.To+"/"+name); return err == nil }
 	check(x.t, errors.Join(x.root.WriteFile(ctx, "."+x.To+"/other", []byte{1}, 0o600), x.root.Remove(ctx, "."+x.To+"/other")))
@@ -403,21 +405,30 @@ func refusals(x *script) {
 	x.expect("/a")
 }
 
+func (x *script) hasFailed() bool {
+	return slices.ContainsFunc(x.Status().Problems, func(p string) bool { return strings.Contains(p, x.To+" has failed") })
+}
+
 // voterStandsStill: the script's changelog is shorter than that of the site's leader.
 func voterStandsStill(x *script) {
 	x.Patience = interval
 	for i := range 10 {
 		check(x.t, x.root.WriteFile(x.t.Context(), fmt.Sprint("ahead", i), []byte{1}, 0o600))
 	}
+	log, err := os.Create(filepath.Join(x.t.TempDir(), "log"))
+	check(x.t, err)
+	defer log.Close()
+	x.Log = slog.New(slog.NewTextHandler(log, nil))
 	defer x.start("stands still")()
-	rig.Eventually(x.t, "the status has the failure", func() bool {
-		return slices.ContainsFunc(x.Status().Problems, func(p string) bool { return strings.Contains(p, x.To+" has failed") })
+	rig.Eventually(x.t, "the pause grows", func() bool {
+		text, _ := os.ReadFile(log.Name())
+		return bytes.Contains(text, fmt.Append(nil, "in=", 2*firstPause))
 	})
+	rig.Eventually(x.t, "the status has the failure", x.hasFailed)
 	lock, err := x.root.Open(x.t.Context(), "."+x.To+"/"+lockName)
 	check(x.t, err)
 	defer lock.Close()
-	check(x.t, lock.Flock(x.t.Context(), syscall.LOCK_EX))
-	x.awaitState("stands by")
+	check(x.t, lock.Flock(x.t.Context(), syscall.LOCK_EX)) // it leaves the feed to others
 }
 
 // BenchmarkBacklog records b.N creations that are in the changelog already, in two copies, while a reader follows.
