@@ -9,6 +9,7 @@ package recorder
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -57,7 +58,8 @@ type recorder struct {
 	client   *client.Client
 	voter    voter
 	progress atomic.Pointer[wire.FeedReport]
-	failure  string // of the last attempt, until another one has written records or caught up with the leader
+	failure  string          // of the last attempt, until another one has written records or caught up with the leader
+	lacked   feed.Checkpoint // the last one from which the voter's changelog did not go on
 }
 
 // Run records until ctx ends, and then returns nil. It waits while another recorder has the feed, and starts again after
@@ -151,6 +153,9 @@ func (r *recorder) attempt(ctx context.Context) error {
 	case errors.Is(err, errDiverged):
 		w.err = nil // it has written nothing since
 		return r.beginAnew(ctx, w, reasonRecovered)
+	case errors.Is(err, journal.ErrCompacted) && r.lacked != w.Checkpoint: // a gap is for ever, so give the lock away once
+		r.lacked = w.Checkpoint
+		return fmt.Errorf("%w; unless a standby has them, the feed gets a gap", err)
 	case errors.Is(err, journal.ErrCompacted):
 		return r.beginAnew(ctx, w, "the changelog was pruned before the recorder had read it")
 	}

@@ -197,6 +197,7 @@ func TestRecorder(t *testing.T) {
 		"recovered": recovered, "another-history": anotherHistory, "expiry": expiry, "refusals": refusals,
 		"voter-stands-still": voterStandsStill, "removed": removed, "deep": deep,
 		"full-quota": fullQuota, "empty-segments": emptySegments, "damaged-image": damagedImage,
+		"standby-has-the-log": standbyHasTheLog,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -237,6 +238,22 @@ func pruned(x *script) {
 	defer x.start("records")()
 	x.do(create("a"))
 	x.expect("gap", "/a")
+}
+
+func standbyHasTheLog(x *script) {
+	x.start("records")()
+	x.do(create("a"))
+	standby := &script{site: x.site, Config: x.Config, t: x.t}
+	standby.Dir, standby.Show = x.t.TempDir(), func(state string) { standby.shown.Store(&state) }
+	x.prune(func() { check(x.t, os.CopyFS(standby.Dir, os.DirFS(x.Dir))) })
+
+	lock, err := x.root.Open(x.t.Context(), "."+x.To+"/"+lockName)
+	check(x.t, err)
+	check(x.t, lock.Flock(x.t.Context(), syscall.LOCK_EX))
+	defer x.start("stands by")() // and so gets the lock first
+	defer standby.start("stands by")()
+	check(x.t, lock.Close())
+	x.expect("/a")
 }
 
 func idleAndPruned(x *script) {
