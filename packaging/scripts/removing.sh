@@ -8,5 +8,5 @@ case "$1" in
 esac
 if [ -d /run/systemd/system ]; then
   systemctl stop varve-expire.timer varve-expire.service || true
-  systemctl stop varve-s3.service varve-mirror.service varve-master.service varve-metalogger.service varve-chunkd.service || true
+  systemctl stop varve-s3.service varve-mirror.service varve-changes.service varve-master.service varve-metalogger.service varve-chunkd.service || true
 fi
