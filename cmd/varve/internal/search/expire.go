@@ -93,7 +93,8 @@ func parseRule(words []string, now time.Time) (*job, error) {
 	return j, nil
 }
 
-// splitWords splits a line at blanks outside quotes, up to a word that begins with #. A backslash is not special.
+// splitWords splits a line at blanks outside quotes, up to a word that begins with #. It refuses what a shell would
+// read differently, since such a pattern of --exclude would protect nothing.
 func splitWords(line string) (words []string, _ error) {
 	var word []rune
 	var quote rune
@@ -102,6 +103,9 @@ func splitWords(line string) (words []string, _ error) {
 		switch {
 		case quote != 0 && c == quote:
 			quote = 0
+		case quote != '\'' && strings.ContainsRune("\\$`", c), quote == 0 && strings.ContainsRune("{}()|&;<>", c):
+			return nil, fmt.Errorf("no shell reads the %c here; write each path and pattern out, in single quotes, "+
+				"as in --exclude '*.keep' --exclude '*.pin'", c)
 		case quote != 0:
 			word = append(word, c)
 		case c == '#' && !begun:
@@ -112,7 +116,7 @@ func splitWords(line string) (words []string, _ error) {
 			}
 		case c == '\'' || c == '"':
 			quote, begun = c, true
-		case unicode.In(c, unicode.Pi, unicode.Pf): // in a pattern of --exclude it would protect nothing
+		case unicode.In(c, unicode.Pi, unicode.Pf):
 			return nil, fmt.Errorf("%c is a typographic quote; write ' instead", c)
 		default:
 			word, begun = append(word, c), true

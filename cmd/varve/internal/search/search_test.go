@@ -35,7 +35,7 @@ func TestAges(t *testing.T) {
 }
 
 func TestRules(t *testing.T) {
-	jobs, err := parseRules("f", "# a comment\n\n\"/a b\" --mtime +3 --name '#*' --name=a\\*#b # why\n/c\t--mmin=+5 --mindepth 2\n", time.Now())
+	jobs, err := parseRules("f", "# a comment\n\n\"/a b\" --mtime +3 --name '#*' --name='a\\*'#b # $why\n/c\t--mmin=+5 --mindepth 2\n", time.Now())
 	if err != nil || len(jobs) != 2 || jobs[0].path != "/a b" || !slices.Equal(jobs[0].args.Names, []string{"#*", `a\*#b`}) ||
 		jobs[0].args.MinDepth != 1 || jobs[1].args.MinDepth != 2 {
 		t.Fatalf("%+v, %v", jobs, err)
@@ -49,6 +49,19 @@ func TestRules(t *testing.T) {
 	} {
 		if jobs, err := parseRules("f", "/good --mtime +1\n"+line, time.Now()); len(jobs) > 0 || !strings.HasPrefix(err.Error(), "f:2: ") {
 			t.Errorf("%s: %d jobs, %v", line, len(jobs), err)
+		}
+	}
+}
+
+// What only a shell understands is refused, except in single quotes, where it is plain for a shell, too.
+func TestRulesFromAShell(t *testing.T) {
+	for _, word := range []string{`\*.keep`, "*.{keep,pin}", "$KEEP", "`keep`", `"$KEEP"`, `"a\\b"`, "*.@(keep|pin)", "*.keep;"} {
+		const rule = "/a --mtime +30 --exclude "
+		if jobs, err := parseRules("f", rule+word, time.Now()); len(jobs) > 0 || !strings.Contains(err.Error(), "single quotes") {
+			t.Errorf("%s: %d jobs, %v", word, len(jobs), err)
+		}
+		if jobs, err := parseRules("f", rule+"'"+word+"'", time.Now()); err != nil || jobs[0].args.Exclude[0] != word {
+			t.Errorf("'%s': %v", word, err)
 		}
 	}
 }
