@@ -66,7 +66,7 @@ type item struct {
 }
 
 func compile(text []rune, fold bool, known rune) glob {
-	g := glob{fold: fold, known: known}
+	g, passed := glob{fold: fold, known: known}, make([]bool, len(text)+1)
 	for len(text) > 0 {
 		var it item
 		c, rest := text[0], text[1:]
@@ -79,7 +79,7 @@ func compile(text []rune, fold bool, known rune) glob {
 		case c == '\\':
 			it, rest = g.literal(rest[0]), rest[1:]
 		case c == '[':
-			it, rest = g.bracket(rest)
+			it, rest = g.bracket(rest, passed)
 		default:
 			it = g.literal(c)
 		}
@@ -90,13 +90,15 @@ func compile(text []rune, fold bool, known rune) glob {
 
 func (g *glob) literal(c rune) item { return item{ranges: [][2]rune{{g.lower(c), g.lower(c)}}} }
 
-// bracket reads what follows a '['. Without its ']' that is an ordinary character.
-func (g *glob) bracket(text []rune) (it item, rest []rune) {
+// bracket reads what follows a '['. Without its ']' that is an ordinary character. passed marks the places, by their
+// distance from the end, that earlier calls have read. Those ahead have led to no ']', so none is read again.
+func (g *glob) bracket(text []rune, passed []bool) (it item, rest []rune) {
 	rest, valid := text, true
 	if len(rest) > 0 && (rest[0] == '!' || rest[0] == '^') {
 		it.negated, rest = true, rest[1:]
 	}
-	for first := true; len(rest) > 0; first = false {
+	for first := true; len(rest) > 0 && (first || !passed[len(rest)]); first = false {
+		passed[len(rest)] = passed[len(rest)] || !first
 		if rest[0] == ']' && !first {
 			it.negated = it.negated && valid
 			return it, rest[1:]

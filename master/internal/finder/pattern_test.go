@@ -1,6 +1,7 @@
 package finder
 
 import (
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -31,12 +32,31 @@ func TestPatterns(t *testing.T) {
 		{pattern: "[[.-.]]", name: "-", want: true},
 		{pattern: "[z-a]", name: "m"},
 		{pattern: "[a", name: "[a", want: true},
+		{pattern: "[[[a", name: "[[[a", want: true},
+		{pattern: "[[:alpha:]", name: "[p", want: true},
 		{pattern: "[![:none:]]", name: "a"},
 		{pattern: `a\`, name: `a\`},
 		{pattern: strings.Repeat("*a", 100) + "b", name: strings.Repeat("a", 255)},
 	} {
 		if got := newPattern(c.pattern, c.fold, c.inUTF8).matches(c.name); got != c.want {
 			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
+// Each part of a search compiles its patterns on the master's loop. Every member of a bracket that is read takes memory,
+// which so measures the work.
+func TestOpenBracketsTakeLinearWork(t *testing.T) {
+	for _, text := range []string{strings.Repeat("[", 4000), strings.Repeat("[", 4000) + `\]`, strings.Repeat("[!a-", 1000)} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		p := newPattern(text, false, false)
+		runtime.ReadMemStats(&after)
+		if each := (after.TotalAlloc - before.TotalAlloc) / uint64(len(text)); each > 1000 {
+			t.Errorf("%.8s: %d bytes for each character", text, each)
+		}
+		if !p.matches(strings.ReplaceAll(text, `\`, "")) {
+			t.Errorf("%.8s is not plain text", text)
 		}
 	}
 }
