@@ -20,7 +20,9 @@ import (
 // Tree is a path on a mount of this host, with all below it, open for a search.
 type Tree struct {
 	// Real is the absolute path without symbolic links.
-	Real  string
+	Real string
+	// IsDir is false for a symbolic link to a directory, too.
+	IsDir bool
 	place *place
 }
 
@@ -30,7 +32,11 @@ var errNoMount = status.Errorf(status.Unsupported, "it is not on a Varve mount")
 // directory that the user may read, the user must be able to read the directory that has it.
 func OpenTree(ctx context.Context, path string) (*Tree, error) {
 	return within(ctx, func() (*Tree, error) {
-		p, err := openTop(path)
+		st, err := os.Lstat(path)
+		if err != nil {
+			return nil, err
+		}
+		p, err := openTop(path, st)
 		if err != nil {
 			return nil, err
 		}
@@ -47,16 +53,12 @@ func OpenTree(ctx context.Context, path string) (*Tree, error) {
 			return nil, err
 		}
 		p.readOnly = on.Flags&unix.ST_RDONLY != 0
-		return &Tree{Real: filepath.Join(real, p.name), place: p}, nil
+		return &Tree{Real: filepath.Join(real, p.name), IsDir: st.IsDir(), place: p}, nil
 	})
 }
 
-func openTop(path string) (*place, error) {
-	p := &place{id: rand.Uint64()}
-	st, err := os.Lstat(path)
-	if err != nil {
-		return nil, err
-	}
+func openTop(path string, st os.FileInfo) (p *place, err error) {
+	p = &place{id: rand.Uint64()}
 	dir, name := filepath.Split(strings.TrimRight(path, "/"))
 	if st.IsDir() {
 		p.file, err = os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)

@@ -62,6 +62,9 @@ func TestFindAndRemove(t *testing.T) {
 			varve expire --dry-run $T/rules | grep full/old; test -f 'a b/full/old'
 			{ echo "$T --mtime +7"; echo "$PWD/link/. --mtime +7"; echo "$PWD/absent --mtime +7"; cat $T/rules; } >$T/more
 			fails varve expire $T/more; test -f $T/old
+			for top in link link/ mine/old; do
+				echo "$PWD/$top --mtime +7" >$T/one; fails varve expire $T/one 2>$T/err; grep 'name the directory' $T/err
+			done
 			find . | same . './a b'{,/full,/full/new,/keep,/keep/old} ./mine ./mine/old ./link
 			varve expire $T/rules | grep 'removed 0 names'`,
 	} {

@@ -86,6 +86,9 @@ func (j *job) search(ctx context.Context, t *tally) error {
 	if j.expires && tree.Real != filepath.Clean(j.path) { // a user could point the link at the files of others
 		return fmt.Errorf("a symbolic link leads to %s; name the directory itself", output.Printable(tree.Real))
 	}
+	if j.expires && !tree.IsDir {
+		return errors.New("it is a symbolic link or a file; name the directory itself")
+	}
 	args := j.args
 	args.Name, args.Paths, args.Attrs = filepath.Base(j.path), j.format != silent, j.format == jsonLines
 	if args.Mounts, err = mountsBelow(tree.Real); err != nil {
