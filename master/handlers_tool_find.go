@@ -1,6 +1,7 @@
 package master
 
 import (
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -152,14 +153,8 @@ func (h *search) noteWriters(ino inode.Ino) {
 	}
 }
 
-// known reports whether the master has heard all that the writers of an inode have done to it.
-func (h *search) known(ino inode.Ino) bool {
-	for _, s := range h.writers[ino] {
-		if s.gone() {
-			return false
-		}
-	}
-	return !h.l.chunks.Recovery.Unread(ino)
+func (h *search) Silent(ino inode.Ino) bool {
+	return slices.ContainsFunc(h.writers[ino], (*session).gone)
 }
 
 func (h *search) Stat(ino inode.Ino) wire.FindAttr {
@@ -232,7 +227,7 @@ func (h *search) Remove(
 		if l.chunks.Recovery.Unread(ino) && l.chunks.Recovery.AwaitNotes(waitingChange{c}, touched) {
 			return nil, wait.ErrWaiting
 		}
-		if err := check(new(h.describe(new(l.attr(ino)))), h.known(ino)); err != nil {
+		if err := check(new(h.describe(new(l.attr(ino)))), !h.Silent(ino) && !l.chunks.Recovery.Unread(ino)); err != nil {
 			return nil, err
 		}
 		op := &state.Remove{Parent: dir, Name: name, Dir: isDir, Hold: l.openIn(ino, nil, ino, false)}

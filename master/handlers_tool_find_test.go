@@ -87,9 +87,11 @@ func TestDeleteSparesTheFileOfASilentWriter(t *testing.T) {
 	x.keyed.setMtime(x.own.file, 1)
 	writer.acquire(x.own.file, inode.R|inode.W)
 	onLoop(x.m, func(l *loop) { l.expire(l.sessions[writer.session.Session]) })
-	if r := tool.search(wire.AskDelete, args); len(r.Paths) != 0 || len(r.Failures) != 1 ||
-		!strings.Contains(r.Failures[0].Error, "does not answer") {
-		t.Fatalf("%+v", r)
+	for i := range 2 { // the second stands for any later part that meets the file, as by another hard link
+		if r := tool.search(wire.AskDelete, args); len(r.Paths) != 0 || len(r.Failures) != 1 ||
+			!strings.Contains(r.Failures[0].Error, "does not answer") {
+			t.Fatalf("search %d: %+v", i, r)
+		}
 	}
 }
 

@@ -64,8 +64,8 @@ func (w *walk) remove(d *dir, name string, ino inode.Ino, matches func(*wire.Fin
 		}
 		return w.removable(d, ino, a)
 	}
-	// The first check spares other mounts the revocations.
-	err := check(new(w.host.Stat(ino)), true)
+	// The first check spares other mounts the revocations. So a silent writer keeps the file, and later parts know of it.
+	err := check(new(w.host.Stat(ino)), !w.host.Silent(ino))
 	switch {
 	case err != nil:
 		w.removed(d, name, &last, err)

@@ -56,6 +56,8 @@ type Host interface {
 	// Look makes g wait until Stat, and for a directory the names, have all that any mount did before the request.
 	Look(g *wait.Group, ino inode.Ino)
 	Stat(ino inode.Ino) wire.FindAttr
+	// Silent reports whether a mount that could write an inode when it was looked at has lost its session.
+	Silent(ino inode.Ino) bool
 
 	// MayRemove returns what the removal of a name would fail with.
 	MayRemove(dir, ino inode.Ino) error
