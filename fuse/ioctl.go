@@ -46,13 +46,13 @@ var toolQuestions = map[string]toolRow{
 	wire.AskCompare:   {answer: (*toolQuestion).compare, reach: inodeOnly, reads: true},
 	wire.AskGetGoal:   {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
 	wire.AskCount:     {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
-	wire.AskFind:      {answer: (*toolQuestion).find, reach: inodeOnly, reads: true},
 	wire.AskGetQuota:  {answer: (*toolQuestion).quota, reach: inodeOnly, reads: true},
 
 	wire.AskFileInfo:  {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
 	wire.AskDirInfo:   {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
 	wire.AskCheckFile: {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
 	wire.AskPaths:     {answer: (*toolQuestion).paths, reach: subtree, reads: true},
+	wire.AskFind:      {answer: (*toolQuestion).find, reach: subtree, reads: true},
 	wire.AskDelete:    {answer: (*toolQuestion).find, reach: subtree},
 	wire.AskRepair:    {answer: (*toolQuestion).repair, reach: subtree},
 	wire.AskSetGoal:   {answer: (*toolQuestion).ofTree, reach: subtree},
@@ -101,6 +101,7 @@ type toolQuestion struct {
 	open inode.Ino     // the same, or the directory that has Name
 	who  gofuse.Caller // whose process asks, says the kernel
 	mark uint16        // see mapCaller
+	via  route
 	sees confinement
 	had  state.ToolAnswer // the last answer to the same tool
 	now  state.ToolAnswer // what is to be kept of this one

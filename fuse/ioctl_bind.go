@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"os"
@@ -38,7 +39,7 @@ func (q *toolQuestion) confine(row toolRow) error {
 	q.ctx.Waits()
 	changes := !row.reads
 	via, err := q.f.routeOf(q.who.Pid, q.ino)
-	switch {
+	switch q.via = via; {
 	case err != nil:
 		return err
 	case changes && via.readOnly():
@@ -146,6 +147,10 @@ type route struct {
 	listed bool // /proc shows the descriptor and its mount
 	mount  mountInfo
 	chroot inode.Ino // the thread's root directory, if it is on the same mount
+
+	link    string // the descriptor in /proc
+	mountID string
+	viewer  string // the directory in /proc whose table has what is mounted on that mount; "": none
 }
 
 func (r *route) readOnly() bool { return slices.Contains(strings.Split(r.mount.flags, ","), "ro") }
@@ -157,14 +162,17 @@ func (f *fileSystem) routeOf(thread uint32, ino inode.Ino) (r route, err error) 
 	if !ok || nr != unix.SYS_IOCTL {
 		return r, nil
 	}
-	open, err := targetOf(fmt.Sprintf("/proc/%d/fd/%d", thread, uint32(args[0])), minor)
+	r.link = fmt.Sprintf("/proc/%d/fd/%d", thread, uint32(args[0]))
+	open, err := targetOf(r.link, minor)
 	if os.IsPermission(err) {
 		return r, nil
 	}
 	if err != nil || !f.numbering.MayShow(ino, open.number) || minor != 0 && open.device != unix.Mkdev(0, minor) {
 		return r, status.Errorf(status.Stale, "the descriptor was closed or replaced during the question")
 	}
+	r.mountID = open.mount
 	if root, err := targetOf(fmt.Sprintf("/proc/%d/root", thread), minor); err == nil && root.mount == open.mount {
+		r.viewer = fmt.Sprint("/proc/", thread)
 		r.chroot = inode.Ino(root.number) // this directory or no inode, for which confine assumes a root
 		if root.node != 0 {
 			r.chroot = f.nodes.Ino(root.node)
@@ -176,12 +184,43 @@ func (f *fileSystem) routeOf(thread uint32, ino inode.Ino) (r route, err error) 
 		for line := range strings.Lines(string(table)) {
 			if strings.HasPrefix(line, open.mount+" ") {
 				r.mount, r.listed = parseMountInfo(line)
+				r.viewer = "/proc/" + process
 				return r, nil
 			}
 		}
 	}
 	return r, nil
 }
+
+// covered lists the names below the open directory on which the thread finds other mounts, by their relative paths.
+func (r *route) covered() (paths []string, known bool) {
+	if r.viewer == "" {
+		return nil, false
+	}
+	// Links give paths from our root, and a table from that of its process.
+	root, err1 := os.Readlink(r.viewer + "/root")
+	open, err2 := os.Readlink(r.link)
+	table, err3 := os.ReadFile(r.viewer + "/mountinfo")
+	dir, inRoot := strings.CutPrefix(withSlash(open), withSlash(root))
+	if dir = "/" + dir; cmp.Or(err1, err2, err3) != nil || !inRoot || !strings.HasPrefix(dir, withSlash(r.mount.point)) {
+		return nil, false
+	}
+	for line := range strings.Lines(string(table)) {
+		if _, rest, _ := strings.Cut(line, " "); !strings.HasPrefix(rest, r.mountID+" ") { // the ID of its parent
+			continue
+		}
+		m, ok := parseMountInfo(line)
+		if !ok {
+			return nil, false
+		}
+		if path, ok := strings.CutPrefix(m.point, dir); ok && path != "" {
+			paths = append(paths, path)
+		}
+	}
+	return paths, true
+}
+
+func withSlash(dir string) string { return strings.TrimSuffix(dir, "/") + "/" }
 
 // linkTarget is what a link of /proc/PID leads to.
 type linkTarget struct {

@@ -2,7 +2,10 @@ package fuse
 
 import (
 	"errors"
+	"slices"
+	"strings"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -11,10 +14,16 @@ import (
 var errCannotSearch = status.Errorf(status.Unsupported,
 	"the master is of an earlier version, which cannot search a tree; upgrade it, or use find and rm")
 
+var errUnseenMounts = status.Errorf(status.Unsupported,
+	"the mount cannot see which mount points this process has below the path; use find and rm")
+
 // find passes on a part of a search. Its position is in the last answer, since it may not fit into a tool's question.
 func (q *toolQuestion) find() ([]byte, error) {
 	var args wire.FindArgs
 	if err := q.read(&args); err != nil {
+		return nil, err
+	}
+	if err := q.addMounts(&args); err != nil {
 		return nil, err
 	}
 	if len(args.From) > 0 {
@@ -42,4 +51,26 @@ func (q *toolQuestion) find() ([]byte, error) {
 		err = errCannotSearch
 	}
 	return text, err
+}
+
+// addMounts keeps a search out of what other mounts hide from the process, or make read-only. The tool's own list has
+// their attributes, but need not be complete. It is trusted only if the process could mount the file system itself.
+func (q *toolQuestion) addMounts(args *wire.FindArgs) error {
+	paths, known := q.via.covered()
+	if !known && !q.privileged() {
+		return errUnseenMounts
+	}
+	for _, path := range paths {
+		below := true
+		if q.Name != "" {
+			if path == q.Name {
+				return status.Errorf(status.Busy, "it is a mount point; use find and rm")
+			}
+			path, below = strings.CutPrefix(path, q.Name+"/")
+		}
+		if below && !slices.ContainsFunc(args.Mounts, func(m wire.FindMount) bool { return m.Path == path }) {
+			args.Mounts = append(args.Mounts, wire.FindMount{Path: path, Kind: inode.Dir})
+		}
+	}
+	return nil
 }

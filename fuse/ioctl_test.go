@@ -2,7 +2,9 @@ package fuse
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 
@@ -44,5 +46,18 @@ func TestToolRowsAgreeWithTheMaster(t *testing.T) {
 		if unknown || (status.CodeOf(err) == status.ReadOnly) == row.reads {
 			t.Errorf("%s, which reads: %v, on a read-only mount: %v", what, row.reads, err)
 		}
+	}
+}
+
+// A search is refused if the mount cannot know the caller's mount points, unless the caller could do without them.
+func TestSearchOfAnUnseenCaller(t *testing.T) {
+	q := &toolQuestion{Args: []byte("{}")}
+	q.who.Uid = uint32(os.Geteuid()) + 1
+	if _, err := q.find(); !errors.Is(err, errUnseenMounts) {
+		t.Errorf("another user: %v", err)
+	}
+	q.who.Uid = 0
+	if _, err := q.find(); !errors.Is(err, errUnseenMounts) {
+		t.Errorf("root in another PID namespace: %v", err)
 	}
 }

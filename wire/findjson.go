@@ -22,6 +22,7 @@ type FindArgs struct {
 	MaxDepth *int     `json:"max_depth,omitempty"`
 	Exclude  []string `json:"exclude,omitempty"` // patterns of names that are passed over, with all below them
 	// Mounts are the mount points below the top. The search sees their attributes, and neither enters nor removes them.
+	// The mount adds those that the tool has left out, as directories.
 	Mounts []FindMount `json:"mounts,omitempty"`
 
 	Paths bool `json:"paths,omitempty"` // the reply lists what was found, or removed

@@ -3,8 +3,13 @@ package system
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // TestFindAndRemove has the cases of 'varve find', 'rm' and 'expire' that random trees do not.
@@ -40,6 +45,13 @@ func TestFindAndRemove(t *testing.T) {
 				ls d/tmp d/bind | same d/bind: shown "" d/tmp: foreign
 				mount -o remount,bind,ro d/bind; fails varve rm d/bind/shown; fails varve find d/bind --delete'
 			find . -type f | same ./d/tmp/hidden ./d/bind/hidden ./other/shown`,
+		"a file that is bound over itself": `
+			mkdir -p 'r t'/{proc,d}; touch 'r t'/{varve,d/f,d/g,d/h}
+			unshare --mount bash -euo pipefail -c "$(declare -f varve fails)"'
+				cd "r t"; mount --bind -o ro d/f d/f; mount --rbind /proc proc; mount --bind $0 varve
+				fails varve rm d/f 2>$1; grep "is a mount point" $1; varve rm d/g
+				fails chroot . /varve rm d/f 2>$1; grep "is a mount point" $1; chroot . /varve rm d/h' ` + program + ` $T/bound
+			ls 'r t/d' | same f`,
 		"symbolic links": `
 			mkdir d e; touch d/f; ln -s d link; ln -s ../d e/link
 			varve find link | same link; varve find link/ | same link/ link/f
@@ -75,4 +87,29 @@ func TestFindAndRemove(t *testing.T) {
 			c.tools(words + "cd " + dir + script)
 		})
 	}
+	t.Run("a program that names no mount points", func(t *testing.T) {
+		c := *c
+		c.t = t
+		c.tools("mkdir -p p/{config,'a b'/secret}; touch p/{f,config/kept,'a b'/secret/masked}")
+		t.Cleanup(func() { c.tools("umount p/config 'p/a b/secret'") })
+		c.tools("mount --bind -o ro p/config p/config; mount -t tmpfs none 'p/a b/secret'")
+		tree, err := admin.OpenTree(t.Context(), c.mnt+"/p")
+		c.must(err)
+		defer tree.Close()
+		var found, mounts []string
+		each := func(r *wire.FindReply) error {
+			for dir, name := range r.Paths() {
+				found = append(found, dir+name)
+			}
+			mounts = append(mounts, r.Mounts...)
+			return nil
+		}
+		args := wire.FindArgs{Kinds: []inode.Kind{inode.File}, Paths: true}
+		c.must(tree.Find(t.Context(), args, each))
+		c.must(tree.Delete(t.Context(), args, each))
+		if slices.Sort(mounts); !slices.Equal(found, []string{"f", "f"}) ||
+			!slices.Equal(mounts, []string{"a b/secret", "a b/secret", "config", "config"}) {
+			t.Errorf("found and removed %q, and passed over %q", found, mounts)
+		}
+	})
 }
