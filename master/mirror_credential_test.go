@@ -27,7 +27,8 @@ var (
 		wire.AskShare, wire.AskDropCopy, wire.AskSnapSpace, wire.AskSnapDiff, wire.AskSnapPolicy, wire.AskClasses,
 		wire.AskEditClass, wire.AskGetClass, wire.AskPlanClass, wire.AskSetClass, wire.AskCheckArchive, wire.AskSetArchive,
 		wire.AskGetQuota, wire.AskListQuotas, wire.AskSetQuota, wire.AskTrashList, wire.AskTrashFiles, wire.AskTrashRestore,
-		wire.AskTrashRestoreSome, wire.AskTrashPurge, wire.AskTrashPurgeSome, wire.AskUsage, wire.AskLostWrites)
+		wire.AskTrashRestoreSome, wire.AskTrashPurge, wire.AskTrashPurgeSome, wire.AskUsage, wire.AskLostWrites,
+		wire.AskFind, wire.AskDelete)
 )
 
 func listed(names []string, req wire.Message) bool {
