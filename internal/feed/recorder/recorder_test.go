@@ -363,11 +363,11 @@ func fullQuota(x *script) {
 	x.expect("/b")
 	rig.Eventually(x.t, "the failure is over", func() bool { return !x.hasFailed() })
 
-	trashed := func(name string) bool { _, err := x.root.Stat(ctx, inode.TrashName+x.To+"/"+name); return err == nil }
-	check(x.t, errors.Join(x.root.WriteFile(ctx, "."+x.To+"/other", []byte{1}, 0o600), x.root.Remove(ctx, "."+x.To+"/other")))
-	rig.Eventually(x.t, "the directory has a trash", func() bool { return trashed("other") })
-	if trashed(feed.SegmentName(1)) {
-		x.t.Error("an expired segment is in the trash")
+	other := "." + x.To + "/other"
+	check(x.t, errors.Join(x.root.WriteFile(ctx, other, []byte{1}, 0o600), x.root.Remove(ctx, other)))
+	trash, err := x.client.Ask(ctx, inode.Root, wire.AskTrashList, fmt.Appendf(nil, `{"ino":%d}`, quota.Ino))
+	if err != nil || !bytes.Contains(trash, []byte("other")) || bytes.Contains(trash, []byte(".jsonl")) {
+		x.t.Errorf("the trash should have only the other file: %s, %v", trash, err)
 	}
 }
 
