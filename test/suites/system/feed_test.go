@@ -19,9 +19,11 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/internal/feed"
+	"github.com/varvefs/varve/internal/feed/recorder"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/test/rig/process"
 	"github.com/varvefs/varve/test/rig/seeds"
+	"github.com/varvefs/varve/test/rig/testbed"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -54,6 +56,7 @@ func (c *cluster) latest(dir string) (cursor string) {
 type feedRun struct {
 	*cluster
 	recorders map[string]*process.Process // by voter
+	long      time.Duration               // how long it runs; 0: it is the short test
 
 	mu     sync.Mutex
 	model  feedTree
@@ -145,6 +148,21 @@ func (f *feedRun) awaitStandby() (active string) {
 	return cmp.Or(active, "metalogger")
 }
 
+// endLostSession frees the lock of a killed recorder before its leases have passed.
+func (f *feedRun) endLostSession() {
+	f.t.Helper()
+	var session string
+	f.must(f.AwaitStatus(nil, time.Minute, "the recorder's session is lost", func(s *wire.Status) bool {
+		for _, m := range s.Mounts {
+			if m.Mount == recorder.Program && m.State == "lost" {
+				session = m.Session
+			}
+		}
+		return session != ""
+	}))
+	f.varve("endsession", session)
+}
+
 type feedFault struct {
 	name   string
 	strike func(f *feedRun, active string)
@@ -153,7 +171,9 @@ type feedFault struct {
 // feedFaults has first those of the short test.
 var feedFaults = []feedFault{
 	{"kill the recorder", func(f *feedRun, active string) {
-		f.recorders[active].Kill()
+		if f.recorders[active].Kill(); f.long == 0 {
+			f.endLostSession()
+		}
 		f.recorders[active] = f.record(active, "/audit")
 	}},
 	{"kill the leader", func(f *feedRun, _ string) { f.must(syscall.Kill(f.awaitWhole().Pid, syscall.SIGKILL)) }},
@@ -179,11 +199,15 @@ func TestFeed(t *testing.T) { seeds.Run(t, testFeed) }
 
 func testFeed(t *testing.T, seed uint64) {
 	long, _ := time.ParseDuration(os.Getenv("VARVE_FEED"))
-	t.Setenv("VARVE_MASTER_SESSION_LEASE", "1s") // a dead recorder keeps its lock for six
+	lease, servers, steps := "3m", "1", 25 // no mount of the short test expires, however busy the machine is
+	if long > 0 {
+		lease, servers, steps = "1s", "2", 150 // a dead recorder keeps its lock for six leases
+	}
+	t.Setenv("VARVE_MASTER_SESSION_LEASE", lease)
 	t.Setenv("VARVE_MASTER_IMAGE_EVERY", "10s")
 	t.Setenv("VARVE_MASTER_IMAGES_KEPT", "100")
-	c := start(t, "--ha", "--servers", "2")
-	f := &feedRun{cluster: c, model: feedTree{}, seen: map[string]int{}, recorders: map[string]*process.Process{}}
+	c := start(t, "--ha", "--servers", servers, "--goal", servers)
+	f := &feedRun{cluster: c, long: long, model: feedTree{}, seen: map[string]int{}, recorders: map[string]*process.Process{}}
 	for _, voter := range []string{"metalogger", "master"} {
 		f.recorders[voter] = c.record(voter, "/audit")
 	}
@@ -195,11 +219,11 @@ func testFeed(t *testing.T, seed uint64) {
 		feedTop, program, credential, c.Dir, third))
 	t.Cleanup(func() { c.unmount(third) })
 	mounts := []string{c.mnt, c.second(), third}
+	// What the short test wants below does not depend on chance. Each call comes from another mount than the last.
+	c.sh(fmt.Sprintf("echo x > %[1]s/a; sync %[1]s/a; chmod 600 %[2]s/a; mv %[3]s/a %[3]s/b; rm %[1]s/b",
+		mounts[0]+feedTop, mounts[1]+feedTop, mounts[2]+feedTop))
 
-	rng, begun, names, steps := rand.New(rand.NewPCG(seed, 0)), time.Now(), 0, 25
-	if long > 0 {
-		steps = 150
-	}
+	rng, begun, names := rand.New(rand.NewPCG(seed, 0)), time.Now(), 0
 	for round := 0; round < 2 || time.Since(begun) < long; round++ {
 		fault := feedFaults[round%len(feedFaults)]
 		if round >= len(feedFaults) {
@@ -220,9 +244,9 @@ func testFeed(t *testing.T, seed uint64) {
 		}
 	}
 	c.until(time.Minute, "both feeds have the same records", func() bool {
-		first, _ := c.changes("/audit")
-		second, _ := c.changes("/second")
-		return first == second
+		first, status1 := c.changes("/audit")
+		second, status2 := c.changes("/second")
+		return status1 == 0 && status2 == 0 && first == second && strings.Contains(first, f.cursor)
 	})
 }
 
@@ -304,4 +328,19 @@ func TestFeedAfterABackup(t *testing.T) {
 		out, status := c.changes("/audit", "--after", again)
 		return status == 0 && strings.Contains(out, feedTop+"/new")
 	})
+}
+
+// TestFeedOfAnOlderMaster: its leader cannot say whether it was recovered, so nothing is recorded.
+func TestFeedOfAnOlderMaster(t *testing.T) {
+	today := program
+	defer func() { program = today }()
+	_, program = testbed.Released(t, "0.6.0")
+	c := start(t, "--servers", "1", "--goal", "1")
+	program = today
+	p := c.record("master", "/audit")
+	c.must(p.Await("it names the remedy", func() bool { return strings.Contains(p.Log(), "upgrade the masters") }))
+	c.must(p.Stop(syscall.SIGTERM))
+	if numbers, err := feed.Segments(os.DirFS(c.mnt + "/audit")); err != nil || len(numbers) > 0 {
+		t.Errorf("it has written the segments %v; %v", numbers, err)
+	}
 }
