@@ -34,7 +34,7 @@ type feedBench struct {
 func newFeedBench(b *testing.B) *feedBench {
 	process.NeedFuse(b)
 	dir := b.TempDir()
-	c := &feedBench{&testbed.Cluster{Program: program, Dir: dir + "/state"}, b, dir + "/mnt", dir + "/second"}
+	c := &feedBench{&testbed.Cluster{Program: testbed.Program(), Dir: dir + "/state"}, b, dir + "/mnt", dir + "/second"}
 	b.Cleanup(c.Close)
 	c.must(c.Up("--mount", c.mnt, "--ha", "--servers", "2"))
 	b.Cleanup(func() { c.must(errors.Join(c.Unmount(c.second), c.Down())) })
@@ -81,7 +81,7 @@ func BenchmarkFeedDelay(b *testing.B) {
 	c := newFeedBench(b)
 	recorder := c.record("/audit")
 	defer func() { c.must(recorder.Stop(syscall.SIGTERM)) }()
-	reader := exec.Command(program, "changes", c.second+"/audit", "--follow")
+	reader := exec.Command(c.Program, "changes", c.second+"/audit", "--follow")
 	out, err := reader.StdoutPipe()
 	c.must(errors.Join(err, reader.Start()))
 	defer func() { _, _ = reader.Process.Kill(), reader.Wait() }()
