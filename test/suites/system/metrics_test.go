@@ -78,6 +78,7 @@ func TestRulesHaveTheirMetrics(t *testing.T) {
 	b.daemon("metalogger", "--voters", voters)
 	b.daemon("chunkd")
 	b.await(1)
+	b.daemon("changes", "record", "--to", "/feed")
 	c.mount("--http", "127.0.0.1:9429")
 	c.sh("cd /mnt/varve; seq 100000 >f; sync f")
 	a.mount()

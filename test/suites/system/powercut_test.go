@@ -34,6 +34,10 @@ var operatorsDay = []string{
 	varve dirinfo $P; varve fileinfo $P/old; varve filepaths $P/old; varve checkfile $P/old; varve filerepair $P/old
 	varve trash list $P; varve trash restore $P/removed; rm $P/removed; varve trash purge $P/removed`,
 
+	`mkdir -p $M/tree/d; touch -d '9 days ago' $M/tree/old $M/tree/d/f; until varve changes $M/feed --latest; do sleep .1; done
+	varve find $M/tree --name f | grep d/f; echo "$M/tree --name old --mtime +7" > rules; varve expire rules; varve rm -r $M/tree/d
+	until varve changes $M/feed > out && [ $(grep -c '"kind":"remove"' out) = 3 ]; do sleep .1; done; rmdir $M/tree`,
+
 	`varve snap limit $P 50; varve snap create $P one; echo more >> $P/old; varve snap diff $P one; varve snap list $P
 	varve snap hold $P one; varve snap release $P one; varve snap restore $P one; cmp data $P/old
 	varve snap schedule $P --every 1d --keep 9d; varve snap schedule $P --off
@@ -68,6 +72,7 @@ const operatorsEvening = `varve server forget $OFF; varve master remove 2; varve
 // notForASite are the commands that run a daemon, or need no cluster, or need a MooseFS. Most of perf needs no cluster.
 var notForASite = []string{
 	"chunkd", "metalogger", "mount", "up", "mirror run", "init", "master recover", "master verify", "inspect", "perf",
+	"changes record",
 	"sample-config", "check-config", "reload", "completion", "help", "import", "ssd",
 }
 
@@ -110,12 +115,14 @@ func TestDayAfterAPowerCut(t *testing.T) {
 	t.Cleanup(func() { _, _ = a.Run("timeout", "10", "umount", "-f", "-l", "/mnt/a") })
 	a.status("that all is repaired", func(s *wire.Status) bool { return s.Safe == wire.LevelGood })
 	c.site("far", work).run(`mkdir $P; echo x > $P/f; varve client add site --path /projects --mirror --out site.credential`)
+	stopFeed := a.daemon("changes", "record", "--dir", "/var/lib/varve/master", "--of", "/tree", "--to", "/feed")
 	names := fmt.Sprintf("OFF=%s ON=%s\n", off.Addr, hosts[4].Addr)
 	for _, script := range operatorsDay {
 		if out, err := a.RunFor(latency.Bound(time.Minute), "bash", a.bash(names+script)...); err != nil {
 			t.Errorf("%s\n%s", script, out)
 		}
 	}
+	stopFeed()
 	a.status("that a file is coded", func(s *wire.Status) bool { return s.Chunks.Stripes != nil && s.Chunks.Stripes.Chunks > 0 })
 	hosts[3].daemon("master", "--voters", "1=10.77.2.1:9419,3=10.77.2.3:9419,4=10.77.2.4:9419")
 	a.run(names + operatorsEvening)
