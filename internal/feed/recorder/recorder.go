@@ -135,6 +135,7 @@ func (r *recorder) attempt(ctx context.Context) error {
 		return err
 	}
 	defer w.close()
+	w.checkOf(ctx)
 	err = w.acquire(ctx, func() {
 		r.publish(wire.FeedReport{Standby: true, Time: time.Now().UnixNano()})
 		r.Log.Info("another recorder has the feed; standing by", "to", r.To)

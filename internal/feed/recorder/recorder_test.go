@@ -197,12 +197,24 @@ func TestRecorder(t *testing.T) {
 		"recovered": recovered, "another-history": anotherHistory, "expiry": expiry, "refusals": refusals,
 		"voter-stands-still": voterStandsStill, "removed": removed, "deep": deep,
 		"full-quota": fullQuota, "empty-segments": emptySegments, "damaged-image": damagedImage,
-		"standby-has-the-log": standbyHasTheLog,
+		"standby-has-the-log": standbyHasTheLog, "warnings": warnings,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(s.newScript(t, "/feeds/"+name))
 		})
+	}
+}
+
+func warnings(x *script) {
+	check(x.t, x.root.MkdirAll(x.t.Context(), "."+x.To, 0o755))
+	var log bytes.Buffer
+	x.Of, x.Log = "/absent", slog.New(slog.NewTextHandler(&log, nil))
+	x.start("records")()
+	for _, want := range []string{"every user can read", "no such directory"} {
+		if !strings.Contains(log.String(), want) {
+			x.t.Errorf("the log lacks %q: %s", want, &log)
+		}
 	}
 }
 

@@ -81,8 +81,18 @@ func (w *writer) openDir(ctx context.Context, to string) (err error) {
 		return fmt.Errorf("%w: %s has other files; give the feed a directory of its own", ErrRefused, to)
 	case a.Uid != 0 || a.Mode&0o022 != 0:
 		return fmt.Errorf("%w: %s must belong to root, and no other user may write to it", ErrRefused, to)
+	case a.Mode&inode.MayExec != 0:
+		w.cfg.Log.Warn("every user can read the feed, and so all names in it; run 'chmod o-rx' on its directory", "to", to)
 	}
 	return nil
+}
+
+// checkOf warns of a likely mistake. It is no error, since the directory may be made later.
+func (w *writer) checkOf(ctx context.Context) {
+	if info, err := w.top.Lstat(ctx, "."+w.cfg.Of); err != nil || !info.IsDir() {
+		w.cfg.Log.Warn("there is no such directory, so the feed stays empty; its path begins at the root of the file system, "+
+			"without the mount point", "of", w.cfg.Of)
+	}
 }
 
 func attrOf(info fs.FileInfo) *inode.Attr {
