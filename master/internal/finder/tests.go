@@ -38,8 +38,9 @@ func newTests(args *wire.FindArgs) (tests, error) {
 	return t, nil
 }
 
+// excludes is false for a top that is given as "." or "..", which is not its name.
 func (t *tests) excludes(name string) bool {
-	return slices.ContainsFunc(t.exclude, func(p *pattern) bool { return p.matches(name) })
+	return name != "." && name != ".." && slices.ContainsFunc(t.exclude, func(p *pattern) bool { return p.matches(name) })
 }
 
 // matchEntry applies the tests for which a listing is enough.

@@ -30,8 +30,9 @@ const (
 )
 
 var (
-	errMoved   = status.Errorf(status.Stale, "it was moved during the search, which has left it unfinished")
-	errTooDeep = status.Limitf(status.NameTooLong, "a search enters at most %d levels; begin further down", maxDepth)
+	errMoved    = status.Errorf(status.Stale, "it was moved during the search, which has left it unfinished")
+	errExcluded = status.Errorf(status.Invalid, "its own name matches --exclude, so nothing was searched")
+	errTooDeep  = status.Limitf(status.NameTooLong, "a search enters at most %d levels; begin further down", maxDepth)
 )
 
 // Host is the tree as the user's mount shows it, and the loop, during one request.
@@ -257,7 +258,9 @@ func (w *walk) visit(d *dir, name string, ino inode.Ino) bool {
 	var a wire.FindAttr
 	switch stat := matched && w.needsStat(); {
 	case w.tests.excludes(name):
-		d.Left, matched, kind = true, false, 0
+		if d.Left, matched, kind = true, false, 0; d.depth < 0 {
+			w.report(d, name, errExcluded)
+		}
 	case !d.searchable && (stat || kind == inode.Dir):
 		// find(1) does not trust the listing for a directory, and so does not know its type.
 		w.fail(d, name, status.Access)

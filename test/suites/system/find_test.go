@@ -52,6 +52,14 @@ func TestFindAndRemove(t *testing.T) {
 				fails varve rm d/f 2>$1; grep "is a mount point" $1; varve rm d/g
 				fails chroot . /varve rm d/f 2>$1; grep "is a mount point" $1; chroot . /varve rm d/h' ` + program + ` $T/bound
 			ls 'r t/d' | same f`,
+		"a top that --exclude matches": `
+			mkdir -p tmp/.git; touch tmp/f
+			fails varve find tmp --exclude 'tmp*' --delete 2>$T/err; grep 'own name' $T/err
+			cd tmp; varve find . --exclude '.*' | same . ./f`,
+		"the reader of --print has gone": `
+			mkdir d; touch d/{1..9}; exec 3> >(true); wait $!
+			fails varve find d --type f --delete --print >&3 2>$T/err
+			eval "$(sed -n 's/.* or more; to undo: //p' $T/err)"; ls d | same {1..9}`,
 		"symbolic links": `
 			mkdir d e; touch d/f; ln -s d link; ln -s ../d e/link
 			varve find link | same link; varve find link/ | same link/ link/f
@@ -71,6 +79,7 @@ func TestFindAndRemove(t *testing.T) {
 			old 'a b'/*/old 'a b'/* 'a b' mine/old $T/old
 			echo "'$PWD/a b' --mtime +7 --exclude keep # a comment" >$T/rules
 			{ cat $T/rules; echo "--name '*.tmp'"; } >$T/wrapped; fails varve expire $T/wrapped
+			echo "$PWD --mtime +7 -h" >$T/help; fails varve expire $T/help
 			varve expire --dry-run $T/rules | grep full/old; test -f 'a b/full/old'
 			{ echo "$T --mtime +7"; echo "$PWD/link/. --mtime +7"; echo "$PWD/absent --mtime +7"; cat $T/rules; } >$T/more
 			fails varve expire $T/more; test -f $T/old

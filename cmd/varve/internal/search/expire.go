@@ -82,6 +82,8 @@ func parseRule(words []string, now time.Time) (*job, error) {
 	switch err := flags.Parse(words[1:]); {
 	case !filepath.IsAbs(j.path):
 		return nil, fmt.Errorf("a line begins with an absolute path, not with %q", j.path)
+	case errors.Is(err, pflag.ErrHelp): // for which the command would print its help, and succeed
+		return nil, errors.New("--help is no test; 'varve find --help' lists them")
 	case err != nil:
 		return nil, fmt.Errorf("%w; 'varve find --help' lists the tests", err)
 	case flags.NArg() > 0:

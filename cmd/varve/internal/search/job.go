@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -41,15 +43,20 @@ type tally struct {
 	removed, spared, failed uint64
 	began                   int64
 	topGone                 bool
+	cut                     bool // a part may have been carried out without an answer
 }
 
 // run carries the job out. It reports the paths that fail as it meets them.
 func (j *job) run(ctx context.Context) error {
+	if j.deletes {
+		signal.Ignore(syscall.SIGPIPE) // it is to say how to undo, also when the reader of --print has gone
+	}
 	var t tally
 	err := j.search(ctx, &t)
+	t.cut = err != nil && t.began != 0
 	switch {
 	case err != nil && ctx.Err() != nil && j.deletes:
-		err = fmt.Errorf("%w; some more may have been removed, and the same command goes on with the rest", errInterrupted)
+		err = fmt.Errorf("%w; the same command goes on with the rest", errInterrupted)
 	case err != nil && ctx.Err() != nil:
 		err = errInterrupted
 	case strings.HasPrefix(status.DetailOf(err), "question ") && errors.Is(err, status.Unsupported):
@@ -65,7 +72,7 @@ func (j *job) run(ctx context.Context) error {
 	case t.failed > 0:
 		err = fmt.Errorf("%s could not be searched", names(t.failed))
 	}
-	if j.deletes && (err == nil || t.removed > 0) {
+	if j.deletes && (err == nil || t.removed > 0 || t.cut) {
 		j.summarise(&t)
 	}
 	if err != nil {
@@ -154,7 +161,10 @@ func (j *job) fail(t *tally, path, why string) {
 // summarise says what was removed, and how it comes back.
 func (j *job) summarise(t *tally) {
 	line := fmt.Sprintf("%s: removed %s", output.Printable(j.path), names(t.removed))
-	if t.removed > 0 {
+	if t.cut {
+		line += " or more"
+	}
+	if t.removed > 0 || t.cut {
 		undo := "; to undo"
 		if j.args.Permanent {
 			undo = "; for those that the trash has kept"
