@@ -207,3 +207,44 @@ func TestSpaceOfADirectory(t *testing.T) {
 		return single.Avail > 99<<30 && single.Total-single.Free == 500<<30 && double.Avail == 0 && double.Total == 250<<30
 	})
 }
+
+func TestSpaceWhileChunkserversAreAway(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	mt := newMount(t, m).keepAlive()
+	free := func(dir inode.Ino) uint64 {
+		var space wire.StatDirReply
+		mt.must(&wire.StatDir{Ino: dir}, &space)
+		return space.Avail
+	}
+	if got := free(inode.Root); got != 0 {
+		t.Fatalf("a cluster that never had a chunkserver has %d bytes free", got)
+	}
+	servers := []*fakeChunkd{newChunkd(t, m, 1), newChunkd(t, m, 2), newChunkd(t, m, 3)}
+	mt.createClass("all", wire.ClassUpdate{Keep: new("3"), Mode: new("strict")})
+	strict, limited := mt.mkdir(inode.Root, "strict").Ino, mt.mkdir(inode.Root, "limited").Ino
+	mt.aboutTree(wire.AskSetClass, strict, wire.ClassTreeArgs{Class: "all"})
+	mt.limit(limited, map[string]int64{"size": 1 << 20})
+	whole := free(inode.Root)
+
+	servers[0].die()
+	eventually(t, "the strict class has no figure", func() bool { return free(strict) == unknownRoom })
+	if got := free(inode.Root); got == 0 || got >= whole {
+		t.Errorf("two chunkservers have %d bytes free, and three %d", got, whole)
+	}
+	servers[1].die()
+	eventually(t, "no class has a figure", func() bool { return free(inode.Root) == unknownRoom })
+	servers[2].die()
+	if got := free(limited); got != 1<<20 {
+		t.Errorf("a quota leaves %d bytes", got)
+	}
+
+	for _, s := range servers { // no answer from the time of their absence may show through
+		s.register(m)
+		if free(inode.Root) == 0 || free(strict) == 0 {
+			t.Errorf("nothing is free when chunkserver %v is back", s.id)
+		}
+	}
+	if got := free(inode.Root); got != whole {
+		t.Errorf("%d bytes are free, and before %d", got, whole)
+	}
+}

@@ -77,7 +77,7 @@ func (r *reclassifier) changed(id chunk.ID, coding bool) int {
 }
 
 // Capacity says what the chunkservers can hold under a policy. Each answer takes a look at all of them, so answers are
-// kept until the next tick or, where there are many different rules, for longer.
+// kept until the next tick or, where there are many different rules, for longer; but not beyond a chunkserver's return.
 type Capacity struct {
 	servers  *Servers
 	replicas *Replicas
@@ -102,6 +102,7 @@ type capacityOf struct {
 	unreserved uint64
 	unmet      error
 	tick       int
+	reports    uint64 // Servers.reports
 
 	// The above are about copies. Under an erasure code, which has some too:
 	stripeRoom  uint64
@@ -136,11 +137,11 @@ func (c *Capacity) of(policy class.Class) capacityOf {
 		lifetime = len(c.known) // so that all get their turn
 	}
 	k, ok := c.known[key]
-	if !ok || c.ticks-k.tick >= lifetime && c.spent < capacityBudget {
+	if !ok || k.reports != c.servers.reports || c.ticks-k.tick >= lifetime && c.spent < capacityBudget {
 		layout, rule := c.replicas.plan.Layout(), policy.Rule()
 		k = capacityOf{
 			room: layout.Fit(rule, key.copies), unreserved: layout.Unreserved(rule, key.copies),
-			unmet: layout.Check(rule, key.copies), tick: c.ticks,
+			unmet: layout.Check(rule, key.copies), tick: c.ticks, reports: c.servers.reports,
 		}
 		if stripes := c.replicas.plan.Stripes(); policy.Code().Coded() {
 			k.stripeRoom, k.stripeUnmet = stripes.Fit(rule), stripes.Check(rule)
@@ -166,6 +167,12 @@ func (c *Capacity) Unreserved(k *state.StorageClass, all uint64) uint64 {
 // no chunkserver is away.
 func (c *Capacity) Refuses(policy class.Class) bool {
 	return policy.Rule().Mode() == class.Strict && c.of(policy).unmet != nil && !c.servers.Missing()
+}
+
+// Unknown reports whether the room under a policy depends on chunkservers that are away: most of them are, or it is
+// strict and waits for some.
+func (c *Capacity) Unknown(policy class.Class) bool {
+	return c.servers.mostAway() || policy.Rule().Mode() == class.Strict && c.of(policy).unmet != nil && c.servers.away() > 0
 }
 
 // Free returns how many bytes of files can be stored under a policy. Unless that is strict, files are written even
