@@ -59,7 +59,9 @@ func TestFindAndRemove(t *testing.T) {
 		"the reader of --print has gone": `
 			mkdir d; touch d/{1..9}; exec 3> >(true); wait $!
 			fails varve find d --type f --delete --print >&3 2>$T/err
-			eval "$(sed -n 's/.* or more; to undo: //p' $T/err)"; ls d | same {1..9}`,
+			eval "$(sed -n 's/.* or more; to undo: //p' $T/err)"; ls d | same {1..9}
+			varve rm -r d >&3 2>$T/err
+			eval "$(sed -n 's/.*; to undo: //p' $T/err)"; ls d | same {1..9}`,
 		"symbolic links": `
 			mkdir d e; touch d/f; ln -s d link; ln -s ../d e/link
 			varve find link | same link; varve find link/ | same link/ link/f

@@ -176,10 +176,11 @@ func (j *job) summarise(t *tally) {
 		line += undo + ": varve trash restore " + since + quote(j.path)
 	}
 	if j.format == silent {
-		fmt.Println(line)
-	} else {
-		fmt.Fprintln(os.Stderr, line)
+		if _, err := fmt.Println(line); err == nil { // Ctrl-C also ends the reader of a pipe
+			return
+		}
 	}
+	fmt.Fprintln(os.Stderr, line)
 }
 
 func names(n uint64) string {
