@@ -169,7 +169,7 @@ func (f *File) fitsClass(ctx context.Context, a *inode.Attr, need uint64) bool {
 		return false
 	}
 	var space wire.StatDirReply
-	return f.n.ask(ctx, &wire.StatDir{Ino: f.n.ino}, &space, nil) == nil && need <= space.Avail
+	return f.n.ask(ctx, &wire.StatDir{Ino: f.n.ino}, &space, nil) == nil && need <= space.Avail && space.Avail != wire.UnknownRoom
 }
 
 // zero makes off..end, which lies within the file and has these chunks, read as zeros. mu and W are held.

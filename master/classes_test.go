@@ -227,12 +227,12 @@ func TestSpaceWhileChunkserversAreAway(t *testing.T) {
 	whole := free(inode.Root)
 
 	servers[0].die()
-	eventually(t, "the strict class has no figure", func() bool { return free(strict) == unknownRoom })
+	eventually(t, "the strict class has no figure", func() bool { return free(strict) == wire.UnknownRoom })
 	if got := free(inode.Root); got == 0 || got >= whole {
 		t.Errorf("two chunkservers have %d bytes free, and three %d", got, whole)
 	}
 	servers[1].die()
-	eventually(t, "no class has a figure", func() bool { return free(inode.Root) == unknownRoom })
+	eventually(t, "no class has a figure", func() bool { return free(inode.Root) == wire.UnknownRoom })
 	servers[2].die()
 	if got := free(limited); got != 1<<20 {
 		t.Errorf("a quota leaves %d bytes", got)
@@ -246,5 +246,17 @@ func TestSpaceWhileChunkserversAreAway(t *testing.T) {
 	}
 	if got := free(inode.Root); got != whole {
 		t.Errorf("%d bytes are free, and before %d", got, whole)
+	}
+
+	failed := otherDisk("/failed")
+	failed.Failed = true
+	servers[0].restartWith(m, failed)
+	if got := free(strict); got != wire.UnknownRoom {
+		t.Errorf("%d bytes are free beside a chunkserver without a disk", got)
+	}
+	mt.createClass("many", wire.ClassUpdate{Keep: new("4"), Mode: new("strict")})
+	mt.aboutTree(wire.AskSetClass, strict, wire.ClassTreeArgs{Class: "many"})
+	if got := free(strict); got != wire.UnknownRoom {
+		t.Errorf("%d bytes are free under a class that cannot be met", got)
 	}
 }

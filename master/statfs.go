@@ -47,10 +47,6 @@ func (s *session) ownSpace(l *loop, all *wire.StatFSReply) *wire.StatFSReply {
 	return own
 }
 
-// unknownRoom is the free space that df shows while chunkservers are away. With zero, a program that removes files until
-// it sees room would remove all; an error would also fail those that only ask for the type of the file system.
-const unknownRoom = 1 << 50
-
 // spaceUnder is the space of the file system as df shows it for a directory or file. Free is what can be stored under its
 // class, also in place of the trash and of chunks that are being deleted: programs remove files until they see enough
 // room. Under a class with labels, used is what the files of that class have.
@@ -63,7 +59,7 @@ func (l *loop) spaceUnder(ino inode.Ino) *wire.StatFSReply {
 	keep, write := c.Policy(class.Keep), c.Policy(class.Write)
 	living, _ := l.st.Counters(inode.Root)
 	if capacity.Unknown(keep) || capacity.Unknown(write) {
-		return &wire.StatFSReply{Total: unknownRoom, Free: unknownRoom, Inodes: living.Inodes + 1}
+		return &wire.StatFSReply{Total: wire.UnknownRoom, Free: wire.UnknownRoom, Inodes: living.Inodes + 1}
 	}
 	price := capacity.Price(keep)
 	all := l.space(price)
@@ -76,9 +72,6 @@ func (l *loop) spaceUnder(ino inode.Ino) *wire.StatFSReply {
 	used, free = used-regained, free+regained
 	if labelled {
 		used = table.Below(inode.Root)[c.Number].Size
-	}
-	if capacity.Refuses(keep) || write != keep && write.Rule().Mode() == class.Strict && capacity.Free(write) == 0 {
-		free = 0
 	}
 	return &wire.StatFSReply{Total: used + free, Free: free, Inodes: living.Inodes + 1}
 }

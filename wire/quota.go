@@ -67,6 +67,11 @@ type StatDir struct{ Ino inode.Ino }
 func (*StatDir) Kind() Kind              { return KindStatDir }
 func (m *StatDir) Fields(c *codec.Codec) { codec.Uint(c, &m.Ino) }
 
+// UnknownRoom is the size and the free space in a StatDirReply while chunkservers are lacking. With zero, a program that
+// removes files until it sees room would remove all. An error would also fail those that only want the type of the file
+// system.
+const UnknownRoom = 1 << 50
+
 // StatDirReply is StatFSReply for a directory.
 type StatDirReply struct {
 	Total      uint64 // bytes

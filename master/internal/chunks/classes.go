@@ -3,11 +3,13 @@ package chunks
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
 )
 
 // reclassifier tells placement, the ClassCensus and the finder of the chunks whose goal or rule has changed, ScanStep
@@ -169,10 +171,19 @@ func (c *Capacity) Refuses(policy class.Class) bool {
 	return policy.Rule().Mode() == class.Strict && c.of(policy).unmet != nil && !c.servers.Missing()
 }
 
-// Unknown reports whether the room under a policy depends on chunkservers that are away: most of them are, or it is
-// strict and waits for some.
+// Unknown reports whether the room under a policy depends on chunkservers or disks that are not there, so that no
+// removal of files would make any.
 func (c *Capacity) Unknown(policy class.Class) bool {
-	return c.servers.mostAway() || policy.Rule().Mode() == class.Strict && c.of(policy).unmet != nil && c.servers.away() > 0
+	expected, away, diskless := c.servers.expected(), 0, 0
+	for _, info := range expected {
+		if s := c.servers.byID[info.ID]; !s.ready() {
+			away++
+		} else if !slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool { return !d.Failed }) {
+			diskless++
+		}
+	}
+	return 2*(away+diskless) > len(expected) || diskless > 0 && c.Free(policy) == 0 ||
+		len(expected) > 0 && policy.Rule().Mode() == class.Strict && c.of(policy).unmet != nil
 }
 
 // Free returns how many bytes of files can be stored under a policy. Unless that is strict, files are written even

@@ -249,17 +249,6 @@ func (t *Servers) away() (n int) {
 	return n
 }
 
-// mostAway reports whether more than half of the expected chunkservers are not ready, or have no disk that works.
-func (t *Servers) mostAway() bool {
-	expected, away := t.expected(), 0
-	for _, info := range expected {
-		if s := t.byID[info.ID]; !s.ready() || !slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool { return !d.Failed }) {
-			away++
-		}
-	}
-	return 2*away > len(expected)
-}
-
 // Await makes w wait until a chunkserver has come back. It returns false if none is missing, or w has waited long
 // enough.
 func (t *Servers) Await(w Waiter) bool { return t.awaitIf(w, t.Missing()) }
