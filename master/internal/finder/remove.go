@@ -10,7 +10,7 @@ import (
 // last removal in it has ended, and a part is answered when all have.
 
 // maxInFlight is about how many removals a part has in the pipeline, and so in front of another mount's change.
-const maxInFlight = 1024
+const maxInFlight = 256
 
 var (
 	errChanged = status.Errorf(status.Again, "it no longer matches")
