@@ -114,12 +114,16 @@ func (w *twin) buildForFind(now time.Time) {
 	for _, path := range all {
 		w.must(unix.UtimesNanoAt(unix.AT_FDCWD, w.at(path), []unix.Timespec{ago(), ago()}, unix.AT_SYMLINK_NOFOLLOW))
 	}
+	flagged := map[inode.Ino]bool{} // an immutable file takes no further flag through another name
 	for _, path := range all {
 		flag := oneOf(w.rng, inode.Immutable, inode.AppendOnly, inode.Undeletable, inode.NoOwner)
 		if st, _ := os.Lstat(w.at(path)); w.rng.IntN(400) < w.odd && (st.IsDir() || st.Mode().IsRegular()) {
 			ino, err := admin.InodeOf(w.t.Context(), w.at(path))
 			w.must(err)
-			w.must(w.direct.SetExtra(w.t.Context(), ino, flag, 0))
+			if !flagged[ino] {
+				flagged[ino] = true
+				w.must(w.direct.SetExtra(w.t.Context(), ino, flag, 0))
+			}
 		}
 	}
 }

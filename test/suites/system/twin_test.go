@@ -281,8 +281,9 @@ func (x *trial) changedNoMore() (got, plain listing) {
 		imitated := x.commands.list()
 		for _, p := range differ {
 			can := imitated[p]
-			// Under noowner cp sees other owners than the real ones, and sets those permanently.
-			if e := got[p]; x.before.has(inode.NoOwner) && x.ownersLeftAlone(p, e) {
+			// Under noowner cp sees other owners than the real ones, and sets those permanently. Its chmod of a read-only
+			// directory can also clear sgid, and with it the group that files inherit.
+			if e := got[p]; x.ownersLeftAlone(p, e) {
 				can.uid, can.gid = e.uid, e.gid
 			}
 			if !got[p].same(can) {

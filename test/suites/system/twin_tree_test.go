@@ -326,10 +326,11 @@ func (w *twin) drift(dir string, percent int) {
 
 // setFlags gives flags to a few of the paths.
 func (w *twin) setFlags(paths []string) {
-	all := w.list()
+	all, flagged := w.list(), map[inode.Ino]bool{} // an immutable file takes no further flag through another name
 	for _, p := range paths {
 		flag := oneOf(w.rng, inode.Immutable, inode.AppendOnly, inode.Undeletable, inode.NoOwner)
-		if w.rng.IntN(400) < w.odd && p != "." {
+		if w.rng.IntN(400) < w.odd && p != "." && !flagged[all[p].ino] {
+			flagged[all[p].ino] = true
 			w.must(w.direct.SetExtra(w.t.Context(), all[p].ino, flag, 0))
 		}
 	}
