@@ -23,6 +23,11 @@ const first = "0.1.0"
 // other descriptors, and with some calls.
 const releasedRows = "/O_(RDWR|D?SYNC)$|/(pread|pwrite|mmap)/O_DIRECT$|^append/write/O_APPEND$|/(stat|truncate)$"
 
+// releasedSteps are the steps of test/stress/torment but those that give a name to another file. On a busy host, mounts
+// up to 0.6.0 can still open the former one.
+const releasedSteps = "write,append,store,truncate,empty,allocate,punch-hole,zero-range,copy,read,load,stat,seek-end,keep," +
+	"fail,permit,holes,fsync,fdatasync,syncfs,list,close,pause"
+
 // TestUpgrade upgrades a release, one machine after the other as docs/operating/upgrades.md says, while names and
 // files are changed through two mounts that go on with the old program, and files through a third that has the new one
 // from the start. So new mounts work on old servers, old mounts on new ones, and both on the same files. A fresh mount
@@ -76,6 +81,7 @@ func (a *arena) files(tester, version, mount, other string, seed uint64) (end fu
 		t.Fatal(err)
 	}
 	args := []string{"-for", "1h", "-files", fmt.Sprint(seeds.Count(1, 2)), "-seed", fmt.Sprint(seed)}
+	args = append(args, "-only", releasedSteps)
 	args = append(args, "-shared=", "-rows", releasedRows, "-skip", "^fail|io_uring|aio|-512|RWF_|^read/(sendfile|copy)|xattr")
 	if version == first {
 		args = append(args, "-rows", "/(pread|pwritev?)/O_(RDWR|DIRECT|D?SYNC)$", "-only", "write,append,read,stat,fsync,fdatasync,close,pause")
