@@ -22,7 +22,7 @@ var rareMutations = []aimed{
 		"master/internal/grants/grant.go", "held != 0 && held&inode.W == 0 &&", "false &&"},
 		named("./master/internal/grants", "TestNoRBesideAPresumedWriter")},
 	{mutation{"rare-renewed-behind-copies", "a lease is renewed at a version that a failed raise may have left behind",
-		"master/internal/chunks/leases.go", "known && !repeats {", "known {"},
+		"master/internal/chunks/leases.go", "known && !repeats {", "known && (true || !repeats) {"},
 		named(chunksPackage, "TestRenewalAfterAFailedRaise")},
 	{mutation{"rare-family-without-witness", "the second batch of a drained family is stored a second time",
 		"internal/chunkd/replica/kin.go", "firstAnswer(h, m.Witnesses,", "firstAnswer(h, nil,"},
