@@ -38,6 +38,9 @@ func (m *mount) publishing(f *file, name meta.Name, call func()) {
 	m.async.promises[name] = promise{f: f, stamp: f.data.Stamp(), changes: m.w.truth.files[f.ino].changes, size: f.attr.Size, losses: losses}
 	call()
 	delete(m.async.promises, name)
+	m.async.open = slices.DeleteFunc(m.async.open, func(o *operation) bool { // lost writes can fail it after its turn has come
+		return o.Waits && o.promise.f == f && o.Names[len(o.Names)-1] == name
+	})
 }
 
 // published follows a logged rename or link of a session. From now on the promised writes must survive any crash.
