@@ -30,7 +30,7 @@ var worlds = []struct {
 	{"ssds", 36, RunWithSSDs, 3},
 	{"names", 100, RunWithNames, 6},
 	{"listings", 100, RunWithListings, 4},
-	{"lives", 60, RunWithLives, 3},
+	{"lives", 120, RunWithLives, 3},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.

@@ -56,7 +56,7 @@ func (f *file) unwritten(name string) *open {
 	return made
 }
 
-// A Release is due while the removal of the dirty file waits for the changelog.
+// A Release is due while the answer to the removal of the dirty file is on its way.
 func TestReleaseDuringARemovalToTheTrash(t *testing.T) {
 	playLives(t, true, func(w *world, a, _ *file) {
 		a.step(func() {
@@ -68,7 +68,10 @@ func TestReleaseDuringARemovalToTheTrash(t *testing.T) {
 			w.Sleep(seed.Ms)
 			f.mustWrite(0)
 			f.close()
-			w.require(f.life.Linked() && f.life.InUse(), "the master is to hold the file, and has not answered")
+			for !w.truth.st.InTrash(f.ino) {
+				w.Sleep(seed.Ms / 200)
+			}
+			w.require(f.life.Linked() && f.life.InUse(), "the master holds the file, and its answer has not arrived")
 			w.must("release", a.m.proto.Release(false))
 		})
 	})
@@ -78,6 +81,8 @@ func TestReleaseDuringARemovalToTheTrash(t *testing.T) {
 func TestLastTwoNamesGoTogether(t *testing.T) {
 	playLives(t, true, func(w *world, a, _ *file) {
 		a.step(func() {
+			a.create("n2", false).close()
+			a.unlink("n2", false) // until the mount knows that there is a trash, it has each file held for the kernel
 			f := a.unwritten("n1")
 			a.link("n2", f.ino, false)
 			f.mustWrite(0)

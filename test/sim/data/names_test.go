@@ -104,7 +104,9 @@ func TestWComesDuringAChange(t *testing.T) {
 		a.run(func() {
 			w.Sleep(10 * seed.Ms)
 			w.require(a.proto.AskDirW(forever, false) && a.names.Means("n3", 0) && len(a.m.async.open) == 1, "W has come, and the name seems free")
+			a.m.async.off-- // only the first call has to wait for the master
 			a.symlink("n3", true)
+			a.m.async.off++
 			a.settle()
 		})
 		w.requirePath(collisions)
