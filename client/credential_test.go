@@ -25,7 +25,12 @@ import (
 // admin connects as a tool.
 func (c *cluster) admin() *admin.Client {
 	c.t.Helper()
-	cl, err := admin.Dial(bg, []string{c.ClientAddr}, testKey)
+	var cl *admin.Client
+	var err error
+	eventually(c.t, "the master answers a tool", func() bool { // on a busy machine it can miss the time for one attempt
+		cl, err = admin.Dial(bg, []string{c.ClientAddr}, testKey)
+		return status.CodeOf(err) != status.Timeout
+	})
 	if err != nil {
 		c.t.Fatal(err)
 	}
