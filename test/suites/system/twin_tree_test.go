@@ -93,11 +93,6 @@ type listing map[string]entry
 
 func (l listing) paths() []string { return slices.Sorted(maps.Keys(l)) }
 
-// has reports whether any inode has the flag.
-func (l listing) has(flag inode.Extra) bool {
-	return slices.ContainsFunc(l.paths(), func(p string) bool { return l[p].flags&flag != 0 })
-}
-
 // below lists the paths in and below dir that are of the given kinds, or of any kind if none is given.
 func (l listing) below(dir string, kinds ...inode.Kind) []string {
 	return slices.DeleteFunc(l.paths(), func(p string) bool {
