@@ -287,6 +287,23 @@ func TestRefusedCutOfDurableBytesLosesNothing(t *testing.T) {
 	noError(t, f.Sync(bg, false))
 }
 
+// A loss would fail a link or rename that has found the file before its removal with EIO.
+func TestCutOfARemovedFileLosesNothing(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	a, b := cl.connect(nil), cl.connect(nil)
+	f := create(t, b, "f")
+	noError(t, f.Close())
+	truncate(t, a, f.Ino(), 3)
+	defer a.table.get(f.Ino()).unpin()
+	noError(t, b.Remove(bg, b.Root(), "f", false))
+	eventually(t, "the master has freed the file", func() bool {
+		return b.ses.Do(bg, &wire.GetAttr{Ino: f.Ino()}, &wire.AttrReply{}, nil) != nil
+	})
+	_, err := a.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetSize, Size: 1})
+	wantError(t, status.NotFound, err)
+	a.withNode(f.Ino(), func(n *node) { noError(t, n.loss.err) })
+}
+
 // A small file stays in the cache when its bytes become durable. That may happen while it is being truncated.
 func TestTruncationBesideSync(t *testing.T) {
 	a := startCluster(t, 1, false).connect(nil)

@@ -96,6 +96,7 @@ func (f *Inode) sendSet(ctx context.Context, set *wire.SetAttr, answered func(Ca
 		switch code := status.CodeOf(err); {
 		case !cuts(set), code == status.Perm: // Perm: the flags changed meanwhile, after all data was sent
 		case code == status.QuotaExceeded && !shrinks, code == status.ReadOnly && !dirty: // nothing has changed
+		case code == status.NotFound: // the file is gone, so nothing is missing in it
 		default:
 			f.owner.CutFailed(err, shrinks && dirty)
 		}
