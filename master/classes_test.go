@@ -248,15 +248,17 @@ func TestSpaceWhileChunkserversAreAway(t *testing.T) {
 		t.Errorf("%d bytes are free, and before %d", got, whole)
 	}
 
+	mt.createClass("many", wire.ClassUpdate{Keep: new("4"), Mode: new("strict")})
+	unmet := mt.mkdir(inode.Root, "unmet").Ino
+	mt.aboutTree(wire.AskSetClass, unmet, wire.ClassTreeArgs{Class: "many"})
+	if got := free(unmet); got != wire.UnknownRoom {
+		t.Errorf("%d bytes are free under a class that cannot be met", got)
+	}
+
 	failed := otherDisk("/failed")
 	failed.Failed = true
 	servers[0].restartWith(m, failed)
 	if got := free(strict); got != wire.UnknownRoom {
 		t.Errorf("%d bytes are free beside a chunkserver without a disk", got)
-	}
-	mt.createClass("many", wire.ClassUpdate{Keep: new("4"), Mode: new("strict")})
-	mt.aboutTree(wire.AskSetClass, strict, wire.ClassTreeArgs{Class: "many"})
-	if got := free(strict); got != wire.UnknownRoom {
-		t.Errorf("%d bytes are free under a class that cannot be met", got)
 	}
 }
