@@ -97,7 +97,7 @@ func (a *arena) countShared(c *testbed.Cluster) {
 }
 
 // takeDown stops the mounts, by force if need be, and the cluster. It then compares the replicas and removes the
-// cluster's directory. After a failure the logs stay.
+// cluster's directory. After a failure the logs stay, and if replicas differ, all files.
 func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 	mounts := a.mounts
 	if a.beside != nil {
@@ -118,6 +118,9 @@ func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 		var compared int
 		compared, err = c.CompareCopies()
 		fmt.Fprintf(a.log, "the copies of %d chunks were compared\n", compared)
+		if err != nil {
+			return fmt.Errorf("%w\nthe cluster's files are in %s", err, c.Dir)
+		}
 	}
 	if err == nil {
 		return os.RemoveAll(dir)
