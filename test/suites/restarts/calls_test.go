@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 	"unsafe"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/rig/process"
 )
 
 // These tests keep files open on a mount that does not answer. They are not parallel: a child of another test would
@@ -80,13 +80,13 @@ func TestSizeAcrossCrash(t *testing.T) {
 		here, got := open(t, m.Dir+"/f"+meanwhile, os.O_RDONLY), make([]byte, 2)
 		must(t, write(there, "b"))
 		_, err := here.Read(got[:1])
-		stopWorker(t, m)
+		crash := stopWorker(t, m, process.Patience)
 		read := waiting(t, func() error {
 			_, err := here.Read(got[1:])
 			return err
 		})
 		must(t, err, write(there, meanwhile)) // returns when the stopped mount's session lease has expired
-		if must(t, m.Crash(), <-read); string(got) != "ab" {
+		if must(t, crash(), <-read); string(got) != "ab" {
 			t.Errorf("read %q", got)
 		}
 	}
@@ -134,19 +134,15 @@ func TestMappingsAcrossCrash(t *testing.T) {
 	}
 	must(t, m.AwaitLog(m.Dir+"/taken"))
 	kept, mapped := mapFile(t, m.Dir+"/kept")
-	stopWorker(t, m) // the kernel may send a dirty page at any time
+	// The kernel may send a dirty page at any time, also during the store's fault. Then the store waits for the next worker.
+	crash := stopWorker(t, m, time.Second)
 	var resident [1]byte
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), 1, uintptr(unsafe.Pointer(&resident)))
 	if errno != 0 || resident[0]&1 == 0 {
 		t.Errorf("the mapped page was dropped: %v", errno)
 	}
-	// The kernel may also begin to write the page back during the store's fault. Then the store waits for the next worker.
-	crashed := make(chan error, 1)
-	crash := sync.OnceFunc(func() { crashed <- m.Crash() })
-	time.AfterFunc(time.Second, crash)
 	zero(t, mapped)
-	crash()
-	must(t, <-crashed, kept.Sync())
+	must(t, crash(), kept.Sync())
 	if got, err := os.ReadFile(c.Mount(t) + "/kept"); string(got) != "\x00\x00\x00" {
 		t.Errorf("another mount reads %q: %v", got, err)
 	}

@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/rig/process"
 )
 
 func onlyWorker(t *testing.T, m *rig.Mount) int {
@@ -26,8 +28,17 @@ func oomScore(pid int) (score int) {
 	return score
 }
 
-func stopWorker(t *testing.T, m *rig.Mount) {
+// stopWorker stops the mount's worker. crash kills it, if need be by itself when the limit has passed or the test ends.
+//
+// A shell keeps the time. A page fault that waits for the worker holds the lock of this process's address space. That
+// can block the Go runtime with all its timers, and no signal ends the wait.
+func stopWorker(t *testing.T, m *rig.Mount, limit time.Duration) (crash func() error) {
 	worker := onlyWorker(t, m)
+	shell := exec.Command("bash", "-c", `read; read -t "$0"; kill -KILL "$1"`, fmt.Sprint(limit.Seconds()), fmt.Sprint(worker))
+	input, err := shell.StdinPipe()
+	must(t, err, shell.Start())
+	crash = sync.OnceValue(func() error { return errors.Join(input.Close(), shell.Wait(), process.AwaitEnd(worker)) })
+	t.Cleanup(func() { _ = crash() })
 	must(t, syscall.Kill(worker, syscall.SIGSTOP))
 	rig.Eventually(t, "all threads of the worker stop", func() bool {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", worker))
@@ -36,6 +47,9 @@ func stopWorker(t *testing.T, m *rig.Mount) {
 			return !strings.Contains(string(text), "(stopped)")
 		})
 	})
+	_, err = fmt.Fprintln(input)
+	must(t, err)
+	return crash
 }
 
 func TestRollback(t *testing.T) {
@@ -119,8 +133,8 @@ func TestCrashAfterUnmount(t *testing.T) {
 	if err := m.Reload(); err != nil || !strings.Contains(m.Log(), "took over") {
 		t.Errorf("a reload has returned %v before its worker had connected", err)
 	}
-	stopWorker(t, m)
-	err := errors.Join(syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH), m.Crash())
+	crash := stopWorker(t, m, process.Patience)
+	err := errors.Join(syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH), crash())
 	rig.Eventually(t, "the mount ends", func() bool { return !m.Running() })
 	if err != nil || !strings.Contains(m.Log(), "crashed=true") {
 		t.Errorf("nobody has finished the session (%v):\n%s", err, m.Log())
