@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/pprof"
 	"slices"
 	"testing"
 	"time"
@@ -87,7 +88,26 @@ func (c *Cluster) MountWith(t testing.TB, o MountOptions) *Mount {
 	if m.Start(); os.Getenv(reloadVariable) != "" {
 		m.keepReloading()
 	}
+	m.abortBeforeTimeout(t)
 	return m
+}
+
+// abortBeforeTimeout fails a test that still has the mount just before the timeout of 'go test', and aborts the mount.
+// A process with a call in a hung mount cannot end, so 'go test' would wait for ever and print nothing.
+func (m *Mount) abortBeforeTimeout(tb testing.TB) {
+	t, ok := tb.(*testing.T)
+	if !ok {
+		return
+	}
+	if deadline, ok := t.Deadline(); ok {
+		abort := time.AfterFunc(time.Until(deadline)-5*time.Second, func() {
+			fmt.Printf("%s: time is up; aborting %s\n", t.Name(), m.Dir)
+			_ = pprof.Lookup("goroutine").WriteTo(os.Stdout, 1)
+			t.Fail()
+			_ = unix.Unmount(m.Dir, unix.MNT_FORCE|unix.MNT_DETACH)
+		})
+		t.Cleanup(func() { abort.Stop() })
+	}
 }
 
 // Namespaces returns the clone flags with which servers.Cluster.Launch starts the mount's process.
