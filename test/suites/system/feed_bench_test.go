@@ -56,15 +56,16 @@ func (c *feedBench) record(to string) *process.Process {
 	return p
 }
 
-// load creates files in a new directory, as fast as one program can, until stop is called.
-func (c *feedBench) load() (stop func() (created int)) {
+// load creates a file in a new directory every interval, or as fast as one program can, until stop is called.
+func (c *feedBench) load(interval time.Duration) (stop func() (created int)) {
 	dir, err := os.MkdirTemp(c.mnt+feedTop, "load")
 	c.must(err)
 	var stopped atomic.Bool
 	var creator sync.WaitGroup
 	n := 0
 	creator.Go(func() {
-		for ; err == nil && !stopped.Load(); n++ {
+		for begun := time.Now(); err == nil && !stopped.Load(); n++ {
+			time.Sleep(time.Duration(n)*interval - time.Since(begun))
 			err = syscall.Mknod(fmt.Sprint(dir, "/", n), syscall.S_IFREG|0o644, 0)
 		}
 	})
@@ -114,15 +115,21 @@ func BenchmarkFeedDelay(b *testing.B) {
 	}
 	b.Run("idle", measure)
 	b.Run("busy", func(b *testing.B) {
-		stop := c.load()
+		stop := c.load(0)
 		measure(b)
 		b.ReportMetric(float64(stop())/b.Elapsed().Seconds(), "creates/s")
 	})
 }
 
-// BenchmarkFeedLeader measures the leader's processor time for a create, in turns without and with a recorder. The rate
-// of creates falls where the recorder takes a core that the mount would have used.
+// BenchmarkFeedLeader measures the leader's processor time for a create, in turns without and with a recorder. That
+// time depends on the rate, which sets the size of the batches. And the highest rate falls where the recorder takes a
+// core that the mount would have used. So only the steady rate shows what the recorder costs the leader.
 func BenchmarkFeedLeader(b *testing.B) {
+	b.Run("steady", func(b *testing.B) { benchmarkFeedLeader(b, time.Second/2000) })
+	b.Run("highest", func(b *testing.B) { benchmarkFeedLeader(b, 0) })
+}
+
+func benchmarkFeedLeader(b *testing.B, interval time.Duration) {
 	c := newFeedBench(b)
 	out, err := c.Tool(nil, "status", "--leader")
 	c.must(err)
@@ -135,7 +142,7 @@ func BenchmarkFeedLeader(b *testing.B) {
 	}
 	var nanos, creates [2]float64
 	turn := func(i int) {
-		before, stop := leaderTime(), c.load()
+		before, stop := leaderTime(), c.load(interval)
 		time.Sleep(time.Second)
 		creates[i] += float64(stop())
 		nanos[i] += float64(leaderTime() - before)
