@@ -102,7 +102,7 @@ func chosen(pattern string) []string {
 		}
 	}
 	list, _ := exec.Command(os.Args[0], "-test.list", cmp.Or(top.String(), ".")).Output()
-	return strings.Fields(string(list))
+	return slices.DeleteFunc(strings.Fields(string(list)), func(name string) bool { return strings.HasPrefix(name, "Benchmark") })
 }
 
 func option(name string) string { return flag.Lookup("test." + name).Value.String() }
