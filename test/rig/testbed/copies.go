@@ -117,6 +117,7 @@ func (all currentCopies) read(dir string, tree *state.State) (err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 	tree.Chunks(func(k state.ChunkInfo) bool {
 		if info, ok := s.Stat(k.ID); ok && info.Version == k.Version && k.Lease == 0 && !k.Reserved {
+			k.Valid, _ = state.CountedBytes(tree, k.ID) // a clone may have more than the owner
 			var sum uint32
 			sum, err = sumOf(s, k.ChunkSlot)
 			all[k.ID] = append(all[k.ID], storedCopy{dir, sum})
