@@ -30,9 +30,10 @@ type Cluster struct {
 
 // Mount is one mount. After Kill its mount point is stale.
 type Mount struct {
-	Dir  string // the mount point
-	c    *Cluster
-	role mountRole
+	Dir   string // the mount point
+	c     *Cluster
+	role  mountRole
+	abort *time.Timer // nil if the test has no timeout
 	*process.Process
 }
 
@@ -88,25 +89,25 @@ func (c *Cluster) MountWith(t testing.TB, o MountOptions) *Mount {
 	if m.Start(); os.Getenv(reloadVariable) != "" {
 		m.keepReloading()
 	}
-	m.abortBeforeTimeout(t)
+	m.abortBeforeTimeout()
 	return m
 }
 
 // abortBeforeTimeout fails a test that still has the mount just before the timeout of 'go test', and aborts the mount.
 // A process with a call in a hung mount cannot end, so 'go test' would wait for ever and print nothing.
-func (m *Mount) abortBeforeTimeout(tb testing.TB) {
-	t, ok := tb.(*testing.T)
+func (m *Mount) abortBeforeTimeout() {
+	t, ok := m.c.t.(*testing.T)
 	if !ok {
 		return
 	}
 	if deadline, ok := t.Deadline(); ok {
-		abort := time.AfterFunc(time.Until(deadline)-5*time.Second, func() {
+		m.abort = time.AfterFunc(time.Until(deadline)-5*time.Second, func() {
 			fmt.Printf("%s: time is up; aborting %s\n", t.Name(), m.Dir)
 			_ = pprof.Lookup("goroutine").WriteTo(os.Stdout, 1)
 			t.Fail()
 			_ = unix.Unmount(m.Dir, unix.MNT_FORCE|unix.MNT_DETACH)
+			m.Kill() // after a lazy unmount no path leads to the mount
 		})
-		t.Cleanup(func() { abort.Stop() })
 	}
 }
 
@@ -154,6 +155,9 @@ func (c *Cluster) unmountAll() {
 		c.End(m.Process)
 		// Remove the mount by force if its process was killed or has not ended.
 		_ = unix.Unmount(m.Dir, unix.MNT_FORCE|unix.MNT_DETACH)
+		if m.abort != nil {
+			m.abort.Stop()
+		}
 		_ = os.Remove(m.Dir)
 		if err := os.Remove(m.Dir + ".intents"); err != nil && !os.IsNotExist(err) {
 			c.t.Error(err)

@@ -56,7 +56,8 @@ func TestSignalsAfterLazyUnmount(t *testing.T) {
 	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
 	stored(t, m.Dir+"/f")
 	must(t, unix.Unmount(m.Dir, unix.MNT_DETACH), unix.Mount("next", m.Dir, "tmpfs", 0, ""))
-	must(t, m.Signal(unix.SIGTERM), m.Signal(unix.SIGINT), m.Wait(process.Patience), unix.Unmount(m.Dir, 0), m.Result())
+	must(t, m.Signal(unix.SIGTERM), m.Signal(unix.SIGINT), m.Wait(process.Patience), unix.Unmount(m.Dir, 0))
+	must(t, m.Result())
 	if got, err := os.ReadFile(c.Mount(t) + "/f"); string(got) != "\x00\x00\x00" {
 		t.Errorf("another mount reads %q: %v", got, err)
 	}
