@@ -1,6 +1,7 @@
 package master
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -260,5 +261,29 @@ func TestSpaceWhileChunkserversAreAway(t *testing.T) {
 	servers[0].restartWith(m, failed)
 	if got := free(strict); got != wire.UnknownRoom {
 		t.Errorf("%d bytes are free beside a chunkserver without a disk", got)
+	}
+}
+
+// A chunkserver without a working disk counts like one that is away: the others' room is shown, also if it is none.
+func TestSpaceBesideDisklessChunkserver(t *testing.T) {
+	for _, c := range []struct {
+		copies string
+		full   bool
+	}{{"2", false}, {"3", false}, {"2", true}, {"3", true}} {
+		m := startMaster(t, testConfig(t, t.TempDir()))
+		failed := otherDisk("/failed")
+		failed.Failed = true
+		newChunkd(t, m, 1).restartWith(m, failed)
+		for _, s := range []*fakeChunkd{newFake(t, 2), newFake(t, 3)} {
+			s.full = c.full
+			s.register(m)
+		}
+		mt := newMount(t, m).keepAlive()
+		mt.aboutTree(wire.AskSetClass, inode.Root, wire.ClassTreeArgs{Class: c.copies})
+		eventually(t, fmt.Sprintf("the space is known for %+v", c), func() bool {
+			var space wire.StatDirReply
+			mt.must(&wire.StatDir{Ino: inode.Root}, &space)
+			return space.Avail != wire.UnknownRoom && (space.Avail == 0) == c.full
+		})
 	}
 }

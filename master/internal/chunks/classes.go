@@ -3,13 +3,11 @@ package chunks
 import (
 	"cmp"
 	"maps"
-	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/data/class"
 	"github.com/varvefs/varve/master/state"
-	"github.com/varvefs/varve/wire"
 )
 
 // reclassifier tells placement, the ClassCensus and the finder of the chunks whose goal or rule has changed, ScanStep
@@ -103,6 +101,7 @@ type capacityOf struct {
 	room       uint64
 	unreserved uint64
 	unmet      error
+	lacking    bool // it is unmet, or met only with chunkservers that have no disk
 	tick       int
 	reports    uint64 // Servers.reports
 
@@ -140,11 +139,12 @@ func (c *Capacity) of(policy class.Class) capacityOf {
 	}
 	k, ok := c.known[key]
 	if !ok || k.reports != c.servers.reports || c.ticks-k.tick >= lifetime && c.spent < capacityBudget {
-		layout, rule := c.replicas.plan.Layout(), policy.Rule()
+		layout, rule, diskless := c.replicas.plan.Layout(), policy.Rule(), c.servers.diskless()
 		k = capacityOf{
-			room: layout.Fit(rule, key.copies), unreserved: layout.Unreserved(rule, key.copies),
+			room: layout.Fit(rule, key.copies, diskless...), unreserved: layout.Unreserved(rule, key.copies),
 			unmet: layout.Check(rule, key.copies), tick: c.ticks, reports: c.servers.reports,
 		}
+		k.lacking = k.unmet != nil || len(diskless) > 0 && layout.Check(rule, key.copies, diskless...) != nil
 		if stripes := c.replicas.plan.Stripes(); policy.Code().Coded() {
 			k.stripeRoom, k.stripeUnmet = stripes.Fit(rule), stripes.Check(rule)
 		}
@@ -174,24 +174,25 @@ func (c *Capacity) Refuses(policy class.Class) bool {
 // Unknown reports whether the room under a policy depends on chunkservers or disks that are not there, so that no
 // removal of files would make any.
 func (c *Capacity) Unknown(policy class.Class) bool {
-	expected, away, diskless := c.servers.expected(), 0, 0
+	expected, away := c.servers.expected(), 0
 	for _, info := range expected {
-		if s := c.servers.byID[info.ID]; !s.ready() {
+		if s := c.servers.byID[info.ID]; !s.ready() || !s.hasDisk() {
 			away++
-		} else if !slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool { return !d.Failed }) {
-			diskless++
 		}
 	}
-	return 2*(away+diskless) > len(expected) || diskless > 0 && c.Free(policy) == 0 ||
-		len(expected) > 0 && policy.Rule().Mode() == class.Strict && c.of(policy).unmet != nil
+	return 2*away > len(expected) || len(expected) > 0 && policy.Rule().Mode() == class.Strict && c.of(policy).lacking
 }
 
 // Free returns how many bytes of files can be stored under a policy. Unless that is strict, files are written even
-// while it cannot be met: then the answer is what fits on the chunkservers that there are.
+// while it cannot be met: then the answer is what fits with as many copies as can be made.
 func (c *Capacity) Free(policy class.Class) uint64 {
 	room, _ := c.Of(policy)
-	if c.of(policy).unmet != nil && policy.Rule().Mode() != class.Strict {
-		room, _ = c.Of(class.Of(uint8(policy.Quorum(c.servers.Connected()))).OrSingle())
+	if c.of(policy).lacking && policy.Rule().Mode() != class.Strict {
+		copies := uint8(max(policy.Copies(), 1))
+		for copies > 1 && c.of(class.Of(copies)).lacking {
+			copies--
+		}
+		room, _ = c.Of(class.Of(copies))
 	}
 	return room
 }

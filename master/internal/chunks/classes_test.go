@@ -141,6 +141,37 @@ func TestFreeSpaceUnderAClass(t *testing.T) {
 	free("1", one)
 }
 
+// A chunkserver that takes no chunks does not hide the room of the others. No removal would raise such a zero.
+func TestFreeSpaceBesideUselessChunkserver(t *testing.T) {
+	const one = 1 << 39
+	for name, spoil := range map[string]func(*cluster){
+		"draining": func(c *cluster) {
+			_, err := c.setDrain(wire.DrainArgs{Server: c.server(1).reg.Addr, Force: true})
+			c.must(err)
+		},
+		"diskless": func(c *cluster) {
+			s := c.server(1)
+			s.die()
+			s.reg.Disks[0].Failed = true
+			c.pass(tick)
+			s.join()
+			c.Replicas.plan.Layout().SetLabels(1, class.LabelsOf("A"))
+		},
+	} {
+		c := labelled(t, "A", "B")
+		twin := c.addServer() // on the host of the second
+		twin.reg.Addr = "192.0.2.2:9423"
+		twin.join()
+		spoil(c)
+		c.pass(tick)
+		for _, rule := range []string{"2", "3", "A,B"} {
+			if got := c.Capacity.Free(class.Under(class.MustParse(rule))); got > one || got < one-one/50 {
+				t.Errorf("%s, class %s: %d bytes are free", name, rule, got)
+			}
+		}
+	}
+}
+
 func TestReclassifyingTakesTurns(t *testing.T) {
 	c := labelled(t, "A", "B")
 	c.defineRoot("", "A", "2")

@@ -81,6 +81,11 @@ func (s *server) alive() bool { return s.connected() && s.conn.Err() == nil }
 // ready reports whether s, which may be nil, is connected and has reported all its copies.
 func (s *server) ready() bool { return s.connected() && s.reported }
 
+// hasDisk is connected with a disk that works.
+func (s *server) hasDisk() bool {
+	return s.connected() && slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool { return !d.Failed })
+}
+
 // slowShare divides the free space of a slow disk. Some of it counts: where all disks are slow, one must do.
 const slowShare = 64
 
@@ -185,6 +190,16 @@ func (t *Servers) count(is func(*server) bool) (n int) {
 		}
 	}
 	return n
+}
+
+// diskless lists the chunkservers that are connected without a disk that works.
+func (t *Servers) diskless() (list []placement.Part) {
+	for _, s := range t.byID {
+		if s.connected() && !s.hasDisk() {
+			list = append(list, placement.Part{Server: s.id})
+		}
+	}
+	return list
 }
 
 // attach enters s in the table, with its connection.
