@@ -94,7 +94,9 @@ func (h *search) Check() error {
 }
 
 func (h *search) Overdue() bool { return h.l.now.Sub(h.began) > treePart }
-func (h *search) Post(f func()) { h.host.Post(f) }
+func (h *search) Post(f func()) { h.l.idle.post(f) }
+
+func (h *search) Preempts(work int, removing bool) bool { return h.l.preempts(work, removing) }
 
 func (h *search) Charge() bool {
 	ops := 1

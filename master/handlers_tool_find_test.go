@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/security/auth"
 	"github.com/varvefs/varve/internal/security/exports"
+	"github.com/varvefs/varve/master/internal/finder"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -178,5 +179,41 @@ func TestDeleteKeepsToTheLimit(t *testing.T) {
 	r := guest.search(wire.AskDelete, searchOf(x.own.dir))
 	if took := time.Since(began); len(r.Paths) != files+2 || took < files*time.Second/rate/2 {
 		t.Errorf("%d names in %v", len(r.Paths), took)
+	}
+}
+
+// crowdedSearch is a search at the start of whose steps so many requests have been served, and one more waits.
+type crowdedSearch struct {
+	*search
+	requests, steps int
+}
+
+func (h *crowdedSearch) Overdue() bool { return false }
+
+func (h *crowdedSearch) Check() error {
+	h.steps++
+	h.l.idle.owed = h.requests
+	h.l.in.post(func(*loop) {})
+	return nil
+}
+
+// A step of a search ends when a request waits, but not before it has visited a name for each that was served.
+func TestSearchGivesWay(t *testing.T) {
+	const files = 200
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	mt := newMount(t, m).keepAlive()
+	for i := range files {
+		mt.mkfile(inode.Root, fmt.Sprint(i))
+	}
+	mt.search(wire.AskFind, searchOf(inode.Root)) // takes W on the directory
+	for _, requests := range []int{1, 20} {
+		args, h, seen := searchOf(inode.Root), &crowdedSearch{requests: requests}, make(chan uint64, 1)
+		onLoop(m, func(l *loop) {
+			h.search = l.newSearch(&request{s: l.ordered[0]}, &args)
+			finder.Find(h, &args, func(r *wire.FindReply, _ error) { seen <- r.Seen })
+		})
+		if n, want := <-seen, files/requests; n != files+1 || h.steps < want || h.steps > want+2 {
+			t.Errorf("%d names in %d steps, with %d requests before each", n, h.steps, requests)
+		}
 	}
 }

@@ -51,6 +51,7 @@ type loop struct {
 	// Turns.
 	clock
 	in       *inbox
+	idle     idleWork
 	waits    *wait.Table
 	soon     []func() // what this turn still has to do
 	hurry    bool     // more work waits in this turn: leave the sending of replies to others
@@ -176,6 +177,9 @@ func (l *loop) run(stop <-chan struct{}) {
 		case <-tick.C:
 			l.wakeUp()
 			l.tick()
+		case <-l.idle.due():
+			l.wakeUp()
+			l.idle.step()
 		}
 		l.finish()
 	}
@@ -196,6 +200,7 @@ func (l *loop) wakeUp() {
 func (l *loop) serve() {
 	list := l.in.take()
 	l.hurry = len(list) > 1
+	l.idle.owed += len(list)
 	for i, f := range list {
 		f(l)
 		list[i] = nil

@@ -70,10 +70,13 @@ func (m *Manual) Leadership(news journal.Leadership) error {
 }
 
 // Waiting tells whether somebody has asked for a turn.
-func (m *Manual) Waiting() bool { return len(m.l.in.wake) > 0 }
+func (m *Manual) Waiting() bool { return len(m.l.in.wake) > 0 || m.l.idle.due() != nil }
 
-// Serve takes what has arrived.
+// Serve takes what has arrived, or else a step of idle work.
 func (m *Manual) Serve() error {
+	if len(m.l.in.wake) == 0 && m.l.idle.due() != nil {
+		return m.turn(m.l.idle.step)
+	}
 	<-m.l.in.wake
 	return m.turn(m.l.serve)
 }

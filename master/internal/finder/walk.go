@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// stepNames is how many names one turn of the loop visits.
+	// stepNames is how many names one turn of the loop visits at most.
 	stepNames = 256
 	// partBytes is the size at which a reply is full. JSON can make six bytes of one.
 	partBytes = 512 << 10
@@ -45,6 +45,8 @@ type Host interface {
 	Charge() bool
 	// Post runs f in a later turn.
 	Post(f func())
+	// Preempts reports whether others wait for the loop, and a step that has visited about so many names is to end.
+	Preempts(work int, removing bool) bool
 	Waits() *wait.Table
 
 	Lookup(dir inode.Ino, name string) inode.Ino
@@ -186,6 +188,9 @@ func (w *walk) advance() (waits bool) {
 			visited := w.visit(d, name, ino)
 			if work += cost; visited {
 				d.Cookie = cookie
+			}
+			if w.host.Preempts(work, w.inFlight > 0) {
+				work = stepNames
 			}
 			ended = visited && w.at == d && work < stepNames && !w.over
 			return ended
