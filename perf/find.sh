@@ -41,15 +41,15 @@ while child.poll() is None:
     timed(lookups, os.lstat, "other/.trash")
     timed(changes, os.rmdir if os.path.isdir("other/probe/d") else os.mkdir, "other/probe/d")
 took = time.monotonic() - began
-p99 = lambda times: f"{sorted(times)[len(times) * 99 // 100] * 1000:.1f}"
+ms = lambda times, percent: f"{sorted(times)[len(times) * percent // 100] * 1000:.2f}"
 rate = f"{int(files):,} | {took:.1f} | {int(files) / took:,.0f}" if int(files) else "| |"
-print(f"| {title} | {rate} | {p99(lookups)} | {p99(changes)} |")
+print(f"| {title} | {rate} | {ms(lookups, 50)} | {ms(lookups, 99)} | {ms(changes, 50)} | {ms(changes, 99)} |")
 sys.exit(child.returncode)'
 row() { /usr/bin/python3 -c "$probe" "$@"; }
 
 { grow gnu "$GNU"; grow ours "$REMOVED"; grow large "$FILES"; } >log
-echo '| command | files | seconds | files a second | p99 of a lookup, ms | p99 of a change, ms |'
-echo '|---|---:|---:|---:|---:|---:|'
+echo '| command | files | seconds | files a second | a lookup, ms: median | p99 | a change, ms: median | p99 |'
+echo '|---|---:|---:|---:|---:|---:|---:|---:|'
 sleep "${REST:-10}" # the master may write an image
 row none 0 sleep 5
 row '`varve find`' "$FILES" "$varve" find m/large
