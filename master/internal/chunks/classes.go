@@ -180,7 +180,10 @@ func (c *Capacity) Unknown(policy class.Class) bool {
 			away++
 		}
 	}
-	return 2*away > len(expected) || len(expected) > 0 && policy.Rule().Mode() == class.Strict && c.of(policy).lacking
+	if policy.Rule().Mode() != class.Strict {
+		policy = class.Of(1) // any chunkserver will do
+	}
+	return 2*away > len(expected) || len(expected) > 0 && c.of(policy).lacking
 }
 
 // Free returns how many bytes of files can be stored under a policy. Unless that is strict, files are written even

@@ -169,6 +169,17 @@ func TestFreeSpaceBesideUselessChunkserver(t *testing.T) {
 				t.Errorf("%s, class %s: %d bytes are free", name, rule, got)
 			}
 		}
+		for _, s := range c.servers[1:] {
+			if c.Capacity.Unknown(class.Of(2)) {
+				t.Errorf("%s: the room on %s is unknown", name, s.reg.Addr)
+			}
+			_, err := c.setDrain(wire.DrainArgs{Server: s.reg.Addr, Force: true})
+			c.must(err)
+			c.pass(tick)
+		}
+		if !c.Capacity.Unknown(class.Of(2)) {
+			t.Errorf("%s: the room is known although no chunkserver takes chunks", name)
+		}
 	}
 }
 
