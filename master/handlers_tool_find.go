@@ -94,9 +94,9 @@ func (h *search) Check() error {
 }
 
 func (h *search) Overdue() bool { return h.l.now.Sub(h.began) > treePart }
-func (h *search) Post(f func()) { h.l.idle.post(f) }
+func (h *search) Post(f func()) { h.l.idle.post(f, h.l.time()) }
 
-func (h *search) Preempts(work int, removing bool) bool { return h.l.preempts(work, removing) }
+func (h *search) Preempts(removing bool) bool { return h.l.preempts(removing) }
 
 func (h *search) Charge() bool {
 	ops := 1

@@ -182,38 +182,68 @@ func TestDeleteKeepsToTheLimit(t *testing.T) {
 	}
 }
 
-// crowdedSearch is a search at the start of whose steps so many requests have been served, and one more waits.
+// crowdedSearch is a search whose steps end after each name, or never early.
 type crowdedSearch struct {
 	*search
-	requests, steps int
+	crowded        bool
+	steps, charges int
 }
 
-func (h *crowdedSearch) Overdue() bool { return false }
+func (h *crowdedSearch) Overdue() bool      { return false }
+func (h *crowdedSearch) Preempts(bool) bool { return h.crowded }
+func (h *crowdedSearch) Check() error       { h.steps++; return nil }
+func (h *crowdedSearch) Charge() bool       { h.charges++; return true }
 
-func (h *crowdedSearch) Check() error {
-	h.steps++
-	h.l.idle.owed = h.requests
-	h.l.in.post(func(*loop) {})
-	return nil
-}
-
-// A step of a search ends when a request waits, but not before it has visited a name for each that was served.
-func TestSearchGivesWay(t *testing.T) {
-	const files = 200
+// Steps that end early find and remove the same names, and cost the credential no more than a step's overhead.
+func TestPreemptedSearch(t *testing.T) {
+	const dirs, names = 3, 3 * 201
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	mt := newMount(t, m).keepAlive()
-	for i := range files {
-		mt.mkfile(inode.Root, fmt.Sprint(i))
-	}
-	mt.search(wire.AskFind, searchOf(inode.Root)) // takes W on the directory
-	for _, requests := range []int{1, 20} {
-		args, h, seen := searchOf(inode.Root), &crowdedSearch{requests: requests}, make(chan uint64, 1)
-		onLoop(m, func(l *loop) {
-			h.search = l.newSearch(&request{s: l.ordered[0]}, &args)
-			finder.Find(h, &args, func(r *wire.FindReply, _ error) { seen <- r.Seen })
-		})
-		if n, want := <-seen, files/requests; n != files+1 || h.steps < want || h.steps > want+2 {
-			t.Errorf("%d names in %d steps, with %d requests before each", n, h.steps, requests)
+	for d := range dirs {
+		dir := mt.mkdir(inode.Root, fmt.Sprint(d)).Ino
+		for i := range names/dirs - 1 {
+			mt.mkfile(dir, fmt.Sprint(i))
 		}
+	}
+	args := searchOf(inode.Root)
+	args.Permanent = true
+	part := func(do func(finder.Host, *wire.FindArgs, func(*wire.FindReply, error)), crowded bool) (*crowdedSearch, *wire.FindReply) {
+		h, reply := &crowdedSearch{crowded: crowded}, make(chan *wire.FindReply, 1)
+		onLoop(m, func(l *loop) {
+			s := l.ordered[0]
+			h.search = l.newSearch(&request{s: s, m: &wire.Admin{}, row: removalRow}, &args)
+			do(h, &args, func(r *wire.FindReply, _ error) { reply <- r })
+		})
+		return h, <-reply
+	}
+	calm, want := part(finder.Find, false)
+	h, got := part(finder.Find, true)
+	if !slices.Equal(got.Found, want.Found) || got.Seen != names+1 || h.steps < names || h.charges > 2*calm.charges+1 {
+		t.Errorf("%d names in %d steps for %d operations; else for %d", got.Seen, h.steps, h.charges, calm.charges)
+	}
+	_, got = part(finder.Delete, true)
+	args.From = got.Rest
+	if _, got = part(finder.Delete, true); got.Removed != names || len(got.Rest)+len(got.Failures) > 0 {
+		t.Errorf("removed %d, left %+v, %+v", got.Removed, got.Rest, got.Failures)
+	}
+}
+
+// A step gives way to a request, but not before it has run half as long as it has waited.
+func TestIdleWorkGivesWay(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	l := &loop{in: newInbox(), clock: clock{hand: &hand{func() time.Time { return now }, nil}}}
+	var ends []bool
+	(&search{host: host{l}}).Post(func() {
+		l.in.post(func(*loop) {})
+		for range 3 {
+			ends, now = append(ends, l.preempts(true)), now.Add(time.Second)
+		}
+		<-l.in.wake
+		ends = append(ends, l.preempts(true))
+	})
+	now = now.Add(4 * time.Second)
+	l.now = now
+	if l.stepIdle(); !slices.Equal(ends, []bool{false, false, true, false}) || l.idle.due() != nil {
+		t.Errorf("after 0, 1 and 2 seconds, and without a request: %v", ends)
 	}
 }

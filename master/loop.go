@@ -179,7 +179,7 @@ func (l *loop) run(stop <-chan struct{}) {
 			l.tick()
 		case <-l.idle.due():
 			l.wakeUp()
-			l.idle.step()
+			l.stepIdle()
 		}
 		l.finish()
 	}
@@ -200,7 +200,6 @@ func (l *loop) wakeUp() {
 func (l *loop) serve() {
 	list := l.in.take()
 	l.hurry = len(list) > 1
-	l.idle.owed += len(list)
 	for i, f := range list {
 		f(l)
 		list[i] = nil

@@ -75,7 +75,7 @@ func (m *Manual) Waiting() bool { return len(m.l.in.wake) > 0 || m.l.idle.due() 
 // Serve takes what has arrived, or else a step of idle work.
 func (m *Manual) Serve() error {
 	if len(m.l.in.wake) == 0 && m.l.idle.due() != nil {
-		return m.turn(m.l.idle.step)
+		return m.turn(m.l.stepIdle)
 	}
 	<-m.l.in.wake
 	return m.turn(m.l.serve)

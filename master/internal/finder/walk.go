@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// stepNames is how many names one turn of the loop visits at most.
+	// stepNames is how many names one turn of the loop visits at most, and how many count as one operation.
 	stepNames = 256
 	// partBytes is the size at which a reply is full. JSON can make six bytes of one.
 	partBytes = 512 << 10
@@ -45,8 +45,8 @@ type Host interface {
 	Charge() bool
 	// Post runs f in a later turn.
 	Post(f func())
-	// Preempts reports whether others wait for the loop, and a step that has visited about so many names is to end.
-	Preempts(work int, removing bool) bool
+	// Preempts reports whether the step is to end, because others wait for the loop.
+	Preempts(removing bool) bool
 	Waits() *wait.Table
 
 	Lookup(dir inode.Ino, name string) inode.Ino
@@ -93,6 +93,7 @@ type walk struct {
 	at      *dir // the innermost directory
 	begun   bool // the top has been visited
 	over    bool // the part visits no more names
+	unpaid  int  // work since the last charge, in names
 	err     error
 	waiting *wait.Group // that of the present step
 	reply   wire.FindReply
@@ -154,7 +155,7 @@ func (w *walk) step() {
 			return
 		}
 		w.waiting = nil
-		w.over = w.over || w.at.depth < 0 || w.host.Overdue() || !w.host.Charge()
+		w.over = w.over || w.at.depth < 0 || w.host.Overdue() || !w.pay()
 	}
 	switch {
 	case w.inFlight >= maxInFlight || w.over && w.inFlight > 0:
@@ -173,6 +174,15 @@ func (w *walk) step() {
 	}
 }
 
+// pay charges for the names visited, and reports whether the limit of the credential allows more.
+func (w *walk) pay() bool {
+	if w.unpaid < stepNames {
+		return true
+	}
+	w.unpaid = 0
+	return w.host.Charge()
+}
+
 // advance visits names for one turn, and reports whether it waits for mounts.
 func (w *walk) advance() (waits bool) {
 	if w.verify(w.at); w.waiting.Waiting() {
@@ -181,18 +191,16 @@ func (w *walk) advance() (waits bool) {
 	if !w.begun {
 		w.begun = w.visit(w.at, w.args.Name, inode.Ino(w.args.Ino))
 	}
-	for work := 0; work < stepNames && w.at.depth >= 0 && !w.over && !w.waiting.Waiting(); work++ {
+	for preempted := false; w.unpaid < stepNames && !preempted && w.at.depth >= 0 && !w.over && !w.waiting.Waiting(); w.unpaid++ {
 		d, ended := w.at, true
 		cost := w.tests.cost + d.depth/16
 		w.host.ReadDir(d.ino(), d.Cookie, func(name string, cookie uint64, ino inode.Ino) bool {
 			visited := w.visit(d, name, ino)
-			if work += cost; visited {
+			if w.unpaid += cost; visited {
 				d.Cookie = cookie
 			}
-			if w.host.Preempts(work, w.inFlight > 0) {
-				work = stepNames
-			}
-			ended = visited && w.at == d && work < stepNames && !w.over
+			preempted = w.host.Preempts(w.inFlight > 0)
+			ended = visited && w.at == d && w.unpaid < stepNames && !preempted && !w.over
 			return ended
 		})
 		if ended {

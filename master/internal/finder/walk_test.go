@@ -18,7 +18,7 @@ type chain struct {
 func (*chain) Check() error                             { return nil }
 func (*chain) Overdue() bool                            { return false }
 func (*chain) Charge() bool                             { return true }
-func (*chain) Preempts(int, bool) bool                  { return false }
+func (*chain) Preempts(bool) bool                       { return false }
 func (c *chain) Post(f func())                          { c.posted = append(c.posted, f) }
 func (c *chain) Waits() *wait.Table                     { return wait.New(c.Post) }
 func (*chain) Lookup(dir inode.Ino, _ string) inode.Ino { return dir + 1 }
