@@ -191,20 +191,20 @@ func (w *walk) advance() (waits bool) {
 	if !w.begun {
 		w.begun = w.visit(w.at, w.args.Name, inode.Ino(w.args.Ino))
 	}
-	for preempted := false; w.unpaid < stepNames && !preempted && w.at.depth >= 0 && !w.over && !w.waiting.Waiting(); w.unpaid++ {
+	for preempted := false; w.unpaid < stepNames && !preempted && w.at.depth >= 0 && !w.over && !w.waiting.Waiting(); {
 		d, ended := w.at, true
 		cost := w.tests.cost + d.depth/16
 		w.host.ReadDir(d.ino(), d.Cookie, func(name string, cookie uint64, ino inode.Ino) bool {
 			visited := w.visit(d, name, ino)
-			if w.unpaid += cost; visited {
-				d.Cookie = cookie
+			if visited {
+				d.Cookie, w.unpaid = cookie, w.unpaid+cost
 			}
 			preempted = w.host.Preempts(w.inFlight > 0)
 			ended = visited && w.at == d && w.unpaid < stepNames && !preempted && !w.over
 			return ended
 		})
 		if ended {
-			w.at = d.parent
+			w.at, w.unpaid = d.parent, w.unpaid+1
 			w.leave(d)
 		} else if w.waiting.Waiting() {
 			w.lookAhead(d)

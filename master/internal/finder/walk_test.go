@@ -1,6 +1,7 @@
 package finder
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -50,5 +51,37 @@ func TestDeepTree(t *testing.T) {
 	}
 	if parts < 3 || found != 200 || failed != 1 {
 		t.Errorf("%d paths and %d failures in %d parts", found, failed, parts)
+	}
+}
+
+// slowChain is a chain whose inode 2 has a writer, which answers when the part is overdue.
+type slowChain struct {
+	chain
+	answer func()
+}
+
+func (c *slowChain) Overdue() bool { return c.answer != nil }
+
+func (c *slowChain) Look(g *wait.Group, ino inode.Ino) {
+	if ino == 2 && c.answer == nil {
+		c.answer = g.Add()
+	}
+}
+
+// A part visits the name for which it has waited, even if that is a whole step's work. The next part would wait again.
+func TestWaitIsNotInVain(t *testing.T) {
+	tree, seen := &slowChain{}, uint64(0)
+	args := wire.FindArgs{Ino: 1, From: []wire.FindPlace{{Ino: 1}}, Exclude: []string{strings.Repeat("x", 4080)}}
+	Find(tree, &args, func(r *wire.FindReply, err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		seen = r.Seen
+	})
+	for tree.answer(); len(tree.posted) > 0; tree.posted = tree.posted[1:] {
+		tree.posted[0]()
+	}
+	if seen != 1 {
+		t.Errorf("the part has visited %d names", seen)
 	}
 }
