@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/rig/seeds"
 )
 
@@ -199,7 +200,10 @@ func (w *world) quick() {
 	}
 	off := uint32(w.rnd.IntN(modelSize - 5000))
 	v := max(w.history(id).last().version, 1)
-	w.must(w.write(Write{Chunk: id, Version: v, Create: true, Off: off, Data: w.fill(1 + w.rnd.IntN(5000))}))
+	err := w.write(Write{Chunk: id, Version: v, Create: true, Off: off, Data: w.fill(1 + w.rnd.IntN(5000))})
+	if !errors.Is(err, status.NoSpace) { // as in random: chunks and their clones can fill the store
+		w.must(err)
+	}
 }
 
 // TestCheckpointDamaged damages each page of the directory, and loses the write of each: the log is used.
