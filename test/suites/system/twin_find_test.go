@@ -111,19 +111,23 @@ func (w *twin) buildForFind(now time.Time) {
 	ago := func() unix.Timespec {
 		return unix.NsecToTimespec(now.Add(-time.Duration(24*w.rng.IntN(4)+12) * time.Hour).UnixNano())
 	}
+	inodes := map[string]inode.Ino{} // before the times are set: a file that is opened and closed counts as read
+	for _, path := range all {
+		if st, _ := os.Lstat(w.at(path)); st.IsDir() || st.Mode().IsRegular() {
+			ino, err := admin.InodeOf(w.t.Context(), w.at(path))
+			w.must(err)
+			inodes[path] = ino
+		}
+	}
 	for _, path := range all {
 		w.must(unix.UtimesNanoAt(unix.AT_FDCWD, w.at(path), []unix.Timespec{ago(), ago()}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	flagged := map[inode.Ino]bool{} // an immutable file takes no further flag through another name
 	for _, path := range all {
 		flag := oneOf(w.rng, inode.Immutable, inode.AppendOnly, inode.Undeletable, inode.NoOwner)
-		if st, _ := os.Lstat(w.at(path)); w.rng.IntN(400) < w.odd && (st.IsDir() || st.Mode().IsRegular()) {
-			ino, err := admin.InodeOf(w.t.Context(), w.at(path))
-			w.must(err)
-			if !flagged[ino] {
-				flagged[ino] = true
-				w.must(w.direct.SetExtra(w.t.Context(), ino, flag, 0))
-			}
+		if ino := inodes[path]; w.rng.IntN(400) < w.odd && ino != 0 && !flagged[ino] {
+			flagged[ino] = true
+			w.must(w.direct.SetExtra(w.t.Context(), ino, flag, 0))
 		}
 	}
 }
