@@ -57,7 +57,7 @@ func TestFindAndRemove(t *testing.T) {
 			fails varve find tmp --exclude 'tmp*' --delete 2>$T/err; grep 'own name' $T/err
 			cd tmp; varve find . --exclude '.*' | same . ./f`,
 		"the reader of --print has gone": `
-			mkdir d; touch d/{1..9}; exec 3> >(true); wait $!
+			mkdir d; touch d/{1..9}; mkfifo $T/unread; exec 4<>$T/unread 3>$T/unread 4<&-
 			fails varve find d --type f --delete --print >&3 2>$T/err
 			eval "$(sed -n 's/.* or more; to undo: //p' $T/err)"; ls d | same {1..9}
 			varve rm -r d >&3 2>$T/err
