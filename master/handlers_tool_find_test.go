@@ -221,6 +221,9 @@ func TestPreemptedSearch(t *testing.T) {
 	if !slices.Equal(got.Found, want.Found) || got.Seen != names+1 || h.steps < names || h.charges > 2*calm.charges+1 {
 		t.Errorf("%d names in %d steps for %d operations; else for %d", got.Seen, h.steps, h.charges, calm.charges)
 	}
+	if min(h.charges, calm.charges) < names/256 {
+		t.Errorf("%d names cost only %d and %d operations", names, h.charges, calm.charges)
+	}
 	_, got = part(finder.Delete, true)
 	args.From = got.Rest
 	if _, got = part(finder.Delete, true); got.Removed != names || len(got.Rest)+len(got.Failures) > 0 {
