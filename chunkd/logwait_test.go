@@ -46,9 +46,17 @@ func cutPower(t *testing.T, device bool) *crashed {
 	u.write(wire.Write{Chunk: 1, Create: true, Sync: true}, first)
 	must(t, segment.Ledger{Store: s.shelf.alive()[0].store}.Finalize(1, 1))
 	u.write(wire.Write{Chunk: 2, Create: true, Sync: true}, first)
+	settle(t, s)
+	diskWrites := func() uint64 { return s.shelf.alive()[0].store.Work(time.Now()).Writes.Count }
+	before := diskWrites()
 	c.cfg.Dirs, c.server = copyDisks(t, s), s.ID()
 	u.write(wire.Write{Chunk: 2, Off: 1000, Sync: true}, second)
 	u.write(wire.Write{Chunk: 3, Create: true, Sync: true}, second)
+	if diskWrites() != before { // after a tick or an audit: the log builds on frames that the copy lacks
+		t.Log("the hard disk was written while it was to be without power; once more")
+		must(t, s.Close())
+		return cutPower(t, device)
+	}
 	if device {
 		content, err := os.ReadFile(c.cfg.SSD)
 		must(t, err)
@@ -100,6 +108,8 @@ func TestLateSSDLosesNothing(t *testing.T) {
 		}
 		must(t, s.Close())
 
+		c.master = newMaster(t) // which has no heartbeat of the first start
+		c.cfg.Masters = []string{c.master.addr()}
 		s = startWith(t, c.cfg)
 		c.master.awaitedLogs(t, s, 1)
 		must(t, os.Rename(c.ssd, c.cfg.SSD))

@@ -15,19 +15,27 @@ import (
 
 // withoutItsLog is the configuration of a server whose disks are as they are now, and whose SSD is empty.
 func withoutItsLog(t *testing.T, s *Server, cfg Config) Config {
+	settle(t, s)
 	cfg.Dirs, cfg.SSD = copyDisks(t, s), t.TempDir()
 	must(t, s.Close())
 	return cfg
 }
 
-// copyDisks copies the hard disks of a server that is idle, when they all have logs.
-func copyDisks(t *testing.T, s *Server) (dirs []string) {
+// settle waits until all hard disks of a server have logs, and all that those hold.
+func settle(t *testing.T, s *Server) {
 	for _, d := range s.shelf.alive() {
 		eventually(t, "the disk has a log", func() bool {
 			var text strings.Builder
 			return segment.Inspect(d.path, &text, false, false) == nil && strings.Contains(text.String(), "write-ahead log")
 		})
-		segment.Ledger{Store: d.store}.Written() // waits for the hard disk
+		segment.Ledger{Store: d.store}.Written() // hurries the hard disk, unless an audit has just done so
+	}
+	eventually(t, "the hard disks have what the logs have", func() bool { return s.ssd.Logs.Stats().Backlog == 0 })
+}
+
+// copyDisks copies the hard disks of a server that is idle.
+func copyDisks(t *testing.T, s *Server) (dirs []string) {
+	for _, d := range s.shelf.alive() {
 		dirs = append(dirs, filepath.Join(t.TempDir(), "disk"))
 		must(t, os.CopyFS(dirs[len(dirs)-1], os.DirFS(d.path)))
 	}
