@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 	"unsafe"
@@ -30,7 +31,10 @@ func (c *takeover) makeFiles(dir string) {
 	c.t.Helper()
 	c.must(os.Mkdir(filepath.Join(c.dir, dir), 0o755))
 	for i := range 20 {
-		c.must(os.WriteFile(fmt.Sprintf("%s/%s/%d", c.dir, dir, i), []byte(dir), 0o644))
+		syscall.ForkLock.RLock() // a child of another subtest would keep the file open, and the mount busy
+		err := os.WriteFile(fmt.Sprintf("%s/%s/%d", c.dir, dir, i), []byte(dir), 0o644)
+		syscall.ForkLock.RUnlock()
+		c.must(err)
 	}
 	for i := range 20 {
 		if text, err := os.ReadFile(fmt.Sprintf("%s/%s/%d", c.mnt, dir, i)); string(text) != dir {
