@@ -391,3 +391,19 @@ func streamRound(s *Store, id chunk.ID, round int) (err error) {
 	}
 	return err
 }
+
+// A process that is killed before the flush of a batch leaves whole frames in a cache. The next one vouches for them.
+func TestPowerCutAfterAKill(t *testing.T) {
+	for _, bytes := range []int{spindleRun, 40 * spindleRun} { // without a seal, and with seals in several containers
+		p := newSpindle(t, engine.HDD)
+		unflushed := p.disk.Inject(sim.Fault{Effect: sim.Lie, Kinds: []engine.Kind{engine.Sync}})
+		p.streams(1, bytes)
+		unflushed.Lift()
+		var err error
+		p.Manual, err = OpenManual(Config{Disk: p.disk, Medium: engine.HDD, Limit: 1 << 30}, p.disk.Step)
+		p.must(err)
+		p.must(p.Sync([]chunk.ID{1}))
+		p.reopen()
+		p.get(1, 0, bytes)
+	}
+}

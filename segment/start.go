@@ -138,8 +138,26 @@ func (r *recovery) end() error {
 // run recovers, with the checkpoint that was begun with, if any.
 func (r *recovery) run() error {
 	r.lookAll()
-	for _, step := range []func() error{r.mark, r.cut, r.readWAL, r.useCheckpoint, r.repair, r.judge, r.switchOver, r.replay, r.settle} {
+	for _, step := range []func() error{
+		r.flush, r.mark, r.cut, r.readWAL, r.useCheckpoint, r.repair, r.judge, r.switchOver, r.replay, r.settle,
+	} {
 		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// flush makes the frames and seals that were found durable. If only the process has died, its last batch may be in a
+// cache of the host or the drive.
+func (r *recovery) flush() error {
+	flushed := make(map[*container]bool)
+	for _, fd := range r.found {
+		if fd.sealed == nil && len(fd.frames) == 0 || flushed[fd.g.container] {
+			continue
+		}
+		flushed[fd.g.container] = true
+		if err := r.s.do(fd.g.file, engine.Sync, nil, 0); err != nil {
 			return err
 		}
 	}
