@@ -31,6 +31,17 @@ var first, second = data(1000, 1), data(1000, 2)
 
 // cutPower makes one, with a directory or a whole device as its SSD.
 func cutPower(t *testing.T, device bool) *crashed {
+	for range 20 {
+		if c := tryPowerCut(t, device); c != nil {
+			return c
+		}
+	}
+	t.Fatal("synced writes go to the hard disk, not to the log")
+	return nil
+}
+
+// tryPowerCut returns nil if a tick or an audit has written to the hard disk between its copy and that of the log.
+func tryPowerCut(t *testing.T, device bool) *crashed {
 	c := &crashed{master: newMaster(t), ssd: filepath.Join(t.TempDir(), "far", "away", "copy")}
 	must(t, os.MkdirAll(filepath.Dir(c.ssd), 0o700))
 	c.cfg = ssdConfig(t, c.master)
@@ -52,10 +63,9 @@ func cutPower(t *testing.T, device bool) *crashed {
 	c.cfg.Dirs, c.server = copyDisks(t, s), s.ID()
 	u.write(wire.Write{Chunk: 2, Off: 1000, Sync: true}, second)
 	u.write(wire.Write{Chunk: 3, Create: true, Sync: true}, second)
-	if diskWrites() != before { // after a tick or an audit: the log builds on frames that the copy lacks
-		t.Log("the hard disk was written while it was to be without power; once more")
+	if diskWrites() != before {
 		must(t, s.Close())
-		return cutPower(t, device)
+		return nil
 	}
 	if device {
 		content, err := os.ReadFile(c.cfg.SSD)
