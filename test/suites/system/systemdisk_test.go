@@ -26,15 +26,20 @@ func mountWith(c *cluster, args ...string) *takeover {
 	return m
 }
 
+// writeUninherited writes a file while no child starts. One of another subtest would keep it open until its exec ends,
+// which makes umount fail with EBUSY, and an exec of the file with ETXTBSY.
+func writeUninherited(path, text string, mode os.FileMode) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, []byte(text), mode)
+}
+
 // makeFiles makes files in a new directory, and reads them on the other mount.
 func (c *takeover) makeFiles(dir string) {
 	c.t.Helper()
 	c.must(os.Mkdir(filepath.Join(c.dir, dir), 0o755))
 	for i := range 20 {
-		syscall.ForkLock.RLock() // a child of another subtest would keep the file open, and the mount busy
-		err := os.WriteFile(fmt.Sprintf("%s/%s/%d", c.dir, dir, i), []byte(dir), 0o644)
-		syscall.ForkLock.RUnlock()
-		c.must(err)
+		c.must(writeUninherited(fmt.Sprintf("%s/%s/%d", c.dir, dir, i), dir, 0o644))
 	}
 	for i := range 20 {
 		if text, err := os.ReadFile(fmt.Sprintf("%s/%s/%d", c.mnt, dir, i)); string(text) != dir {
@@ -96,7 +101,7 @@ func (f diskFault) test(t *testing.T) {
 	t.Cleanup(func() { c.must(sh("fsfreeze -u $1; umount -l $1")) })
 	if f.contained {
 		c.Program = filepath.Join(t.TempDir(), filepath.Base(program))
-		c.must(os.WriteFile(c.Program, []byte("#!/bin/sh\nexec unshare --ipc "+program+` "$@"`), 0o755))
+		c.must(writeUninherited(c.Program, "#!/bin/sh\nexec unshare --ipc "+program+` "$@"`, 0o755))
 	}
 	m := mountWith(c, "--state", disk+"/state")
 	c.Program = program
