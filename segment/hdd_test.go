@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"runtime"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -392,18 +394,48 @@ func streamRound(s *Store, id chunk.ID, round int) (err error) {
 	return err
 }
 
-// A process that is killed before the flush of a batch leaves whole frames in a cache. The next one vouches for them.
+// killedAtFlush returns what a process has left that was killed before its n-th flush, while it wrote chunk 1.
+func killedAtFlush(t *testing.T, n int) *spindle {
+	p := newSpindle(t, engine.HDD)
+	p.step = func() bool {
+		if !p.disk.Step() {
+			runtime.Goexit()
+		}
+		return true
+	}
+	stall := p.disk.Inject(sim.Fault{Effect: sim.Stall, Kinds: []engine.Kind{engine.Sync}, Skip: n, Times: 1})
+	var process sync.WaitGroup
+	process.Go(func() {
+		for off := 0; stall.Hits() == 0; off += spindlePart {
+			if p.put(1, off, spindlePart); (off+spindlePart)%(3*spindleRun) == 0 {
+				p.must(p.Sync([]chunk.ID{1}))
+			}
+		}
+	})
+	process.Wait()
+	return p
+}
+
+// The last batch of a killed process is in a cache, with a seal at times. The next process vouches for it.
 func TestPowerCutAfterAKill(t *testing.T) {
-	for _, bytes := range []int{spindleRun, 40 * spindleRun} { // without a seal, and with seals in several containers
-		p := newSpindle(t, engine.HDD)
-		unflushed := p.disk.Inject(sim.Fault{Effect: sim.Lie, Kinds: []engine.Kind{engine.Sync}})
-		p.streams(1, bytes)
-		unflushed.Lift()
+	for n := range 12 {
+		p := killedAtFlush(t, n)
 		var err error
 		p.Manual, err = OpenManual(Config{Disk: p.disk, Medium: engine.HDD, Limit: 1 << 30}, p.disk.Step)
 		p.must(err)
-		p.must(p.Sync([]chunk.ID{1}))
+		info, _ := p.Stat(1)
+		if p.must(p.Sync([]chunk.ID{1})); info.Length == 0 {
+			t.Fatalf("flush %d: the process has left no frame", n)
+		}
 		p.reopen()
-		p.get(1, 0, bytes)
+		p.get(1, 0, int(info.Length))
+	}
+}
+
+func TestNoStartWithoutAFlush(t *testing.T) {
+	p := killedAtFlush(t, 0)
+	p.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.Sync}})
+	if _, err := OpenManual(Config{Disk: p.disk, Medium: engine.HDD, Limit: 1 << 30}, p.disk.Step); !errors.Is(err, syscall.EIO) {
+		t.Errorf("the store opens with the error %v", err)
 	}
 }

@@ -139,7 +139,7 @@ func (r *recovery) end() error {
 func (r *recovery) run() error {
 	r.lookAll()
 	for _, step := range []func() error{
-		r.flush, r.mark, r.cut, r.readWAL, r.useCheckpoint, r.repair, r.judge, r.switchOver, r.replay, r.settle,
+		r.mark, r.flush, r.cut, r.readWAL, r.useCheckpoint, r.repair, r.judge, r.switchOver, r.replay, r.settle,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -148,12 +148,16 @@ func (r *recovery) run() error {
 	return nil
 }
 
-// flush makes the frames and seals that were found durable. If only the process has died, its last batch may be in a
-// cache of the host or the drive.
+// flush makes the frames and seals durable that may lie beyond the marks. If only the process has died, its last batch
+// may be in a cache of the host or the drive.
 func (r *recovery) flush() error {
 	flushed := make(map[*container]bool)
 	for _, fd := range r.found {
-		if fd.sealed == nil && len(fd.frames) == 0 || flushed[fd.g.container] {
+		tail := len(fd.frames)+len(fd.late) > 0
+		if t := fd.sealed; t != nil {
+			tail = t.last >= r.marks[t.head].seq
+		}
+		if !tail || flushed[fd.g.container] {
 			continue
 		}
 		flushed[fd.g.container] = true

@@ -21,7 +21,7 @@ var mutations = []mutation{
 	{"no-flush", "a batch is not flushed", "segment/batch.go",
 		"&engine.Op{Kind: engine.Sync, Done:", "&engine.Op{Kind: engine.Read, Buf: engine.Alloc(blockSize), Done:"},
 	{"no-flush-at-open", "the frames that a killed process has left are not flushed", "segment/start.go",
-		"r.flush, r.mark,", "r.mark,"},
+		"r.mark, r.flush,", "r.mark,"},
 	{"flush-error", "a failed flush counts as done", "segment/batch.go",
 		"f.seg.file == file && op.Err != nil &&", "f.seg.file == file && false &&"},
 	{"stream-passed", "a change of a chunk is logged before its gathered writes", "segment/gather.go",
