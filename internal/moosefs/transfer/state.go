@@ -181,7 +181,7 @@ type flaws struct {
 	isFinal    bool
 }
 
-// load drops a last line that a crash has cut.
+// load drops a last line that a crash has cut, and makes one durable that a killed process has written.
 func (f *flaws) load(path string) (err error) {
 	f.emptied, f.stale, f.uncompared = map[metadata.Ino]flaw{}, map[place]bool{}, map[metadata.ChunkID]bool{}
 	if f.log, err = os.OpenFile(path, os.O_RDWR|os.O_APPEND, 0); err != nil {
@@ -200,7 +200,7 @@ func (f *flaws) load(path string) (err error) {
 		}
 		f.note(what, a, b)
 	}
-	return f.log.Truncate(int64(len(whole)))
+	return cmp.Or(f.log.Truncate(int64(len(whole))), f.log.Sync())
 }
 
 func (f *flaws) note(what flaw, a, b uint64) {
