@@ -128,7 +128,7 @@ var mutations = []mutation{
 
 // storeTests are the tests of package segment, quick ones first.
 var storeTests = [][]string{
-	quick("./segment", "Test(CheckpointIsOf|Cleaner|Clone(Made|Cleaned|$)|Cut|Frame|First|Lost|Pins|Rebirth|Scrub|Seal|Share|Torn|Wit)"),
+	quick("./segment", "Test(CheckpointIsOf|Cleaner|Clone(Made|Cleaned|$)|Cut|Frame|First|Lost|Pins|PowerCutAfter|Rebirth|Scrub|Seal|Share|Torn|Wit)"),
 	quick("./segment", "TestWriteErrors"),
 	quick("./segment", "TestMapsAreRebuilt|TestSmallCacheBusy|TestCrashAtRandom"),
 	{"./segment", "-short"},
