@@ -212,7 +212,8 @@ func (s *site) live(ctx context.Context, o options) error {
 	}
 	fmt.Fprintln(a.log, a.summary())
 	s.calls["torment"] = &callStats{int(a.doneSteps.Load()), time.Duration(a.slowest.Load()), "a step"}
-	errs = append(errs, s.judgeCalls(a.log), sizes.judge(a.log, o.length >= levelAfter))
+	errs = append(errs, s.judgeCalls(a.log), sizes.judge(a.log, o.length >= levelAfter),
+		os.WriteFile(filepath.Join(s.Dir, "sizes.log"), sizes.dump(), 0o644))
 	if a.differences() > 0 {
 		errs = append(errs, errFound)
 	}

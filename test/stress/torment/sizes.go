@@ -32,8 +32,12 @@ var quantities = [...]struct {
 
 // size is one sample of a process's memory, descriptors and goroutines.
 type size struct {
+	at  time.Time
 	pid int
 	of  [len(quantities)]float64 // indexed like quantities; 0: not known
+	// heapGoal is the heap at which the next collection is due, in MiB; 0: not known. It follows the live heap, so it
+	// tells a leak on the heap from garbage. It is not judged.
+	heapGoal float64
 }
 
 // history has the samples of each process by its name, in the quarters of a run.
@@ -79,8 +83,8 @@ func (w watched) sizes(name string) map[string]size {
 			}
 		}
 	}
-	now := all[serves]
-	now.of[2] = w.goroutines()
+	now, metrics := all[serves], string(w.get("/metrics"))
+	now.of[2], now.heapGoal = metric(metrics, "go_goroutines"), metric(metrics, "go_memstats_next_gc_bytes")/(1<<20)
 	all[serves] = now
 	return all
 }
@@ -88,7 +92,7 @@ func (w watched) sizes(name string) map[string]size {
 var ownMemory = regexp.MustCompile(`Rss(?:Anon|Shmem):\s*(\d+) kB`)
 
 func sizeOf(pid int) size {
-	now := size{pid: pid}
+	now := size{at: time.Now(), pid: pid}
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // the process may have ended
 	for _, m := range ownMemory.FindAllSubmatch(status, -1) {
 		kib, _ := strconv.ParseFloat(string(m[1]), 64)
@@ -116,10 +120,10 @@ func (w watched) get(path string) []byte {
 // heap is a profile for 'go tool pprof', as text that ends with the runtime's counters.
 func (w watched) heap() []byte { return w.get("/debug/pprof/heap?debug=1") }
 
-// goroutines returns the daemon's number of goroutines from its metrics, or 0 if it does not answer.
-func (w watched) goroutines() (n float64) {
-	for line := range strings.Lines(string(w.get("/metrics"))) {
-		if text, ok := strings.CutPrefix(line, "go_goroutines "); ok {
+// metric returns a value from a page of metrics, or 0 if the page lacks it.
+func metric(page, name string) (n float64) {
+	for line := range strings.Lines(page) {
+		if text, ok := strings.CutPrefix(line, name+" "); ok {
 			n, _ = strconv.ParseFloat(strings.TrimSpace(text), 64)
 		}
 	}
@@ -138,6 +142,28 @@ func quantile(samples []size, quantity int, q float64) float64 {
 		return 0
 	}
 	return values[int(q*float64(len(values)-1))]
+}
+
+// dump returns all samples as tab-separated values, with a line of headings.
+func (h history) dump() []byte {
+	w := new(bytes.Buffer)
+	fmt.Fprint(w, "process\tquarter\ttime\tpid")
+	for _, q := range quantities {
+		fmt.Fprint(w, "\t", q.name)
+	}
+	fmt.Fprintln(w, "\theap goal in MiB")
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		for quarter, samples := range h[name] {
+			for _, s := range samples {
+				fmt.Fprintf(w, "%s\t%d\t%s\t%d", name, quarter+1, s.at.Format(time.TimeOnly), s.pid)
+				for _, v := range s.of {
+					fmt.Fprintf(w, "\t%.0f", v)
+				}
+				fmt.Fprintf(w, "\t%.0f\n", s.heapGoal)
+			}
+		}
+	}
+	return w.Bytes()
 }
 
 // judge prints each process's lower quartile for each quarter of the run; work in progress and garbage hardly move that

@@ -142,7 +142,7 @@ func TestNoticesGrowth(t *testing.T) {
 		quarters := new([4][]size)
 		for n := range sampleCount {
 			pid, mib := c.at(n)
-			quarters[4*n/sampleCount] = append(quarters[4*n/sampleCount], size{pid, [3]float64{float64(mib)}})
+			quarters[4*n/sampleCount] = append(quarters[4*n/sampleCount], size{pid: pid, of: [3]float64{float64(mib)}})
 		}
 		if err := (history{name: quarters}).judge(t.Output(), true); (err != nil) != c.grows {
 			t.Errorf("%s: %v", name, err)
