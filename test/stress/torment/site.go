@@ -95,7 +95,7 @@ func (s *site) start() error {
 		if err != nil {
 			return err
 		}
-		s.watch(name, watched{s.client, p, http})
+		s.watch(name, watched{host: s.client, Process: p, http: http})
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (s *site) startMirror() error {
 	if err = errors.Join(err, json.Unmarshal(text, &ports)); err != nil {
 		return err
 	}
-	s.watch(secondSite, watched{h, up, ports.HTTP})
+	s.watch(secondSite, watched{host: h, Process: up, http: ports.HTTP})
 	service, err := s.Daemon(h, "mirror", s.mirror("run")...)
 	s.watch("mirror", watched{host: h, Process: service})
 	return err
@@ -264,6 +264,9 @@ type watched struct {
 	host *lan.Host
 	*process.Process
 	http string // address of its metrics, or of its worker's or master's; "" if none
+	// collects says that its garbage is collected before each sample. A chunkserver's pool of buffers counts as live heap,
+	// which leaves room for 100 MiB of garbage, and how much of that is used follows the machine's speed.
+	collects bool
 }
 
 func (s *site) watch(name string, w watched) {
@@ -274,7 +277,7 @@ func (s *site) watch(name string, w watched) {
 
 func (s *site) watchUnit(host, role string) {
 	port := map[string]string{"master": "9425", "metalogger": "9427", "chunkd": "9428"}[role]
-	s.watch(host, watched{s.Hosts[host], s.Unit(host, "varve-"+role), "127.0.0.1:" + port})
+	s.watch(host, watched{s.Hosts[host], s.Unit(host, "varve-"+role), "127.0.0.1:" + port, role == "chunkd"})
 }
 
 // say logs an event of the run.

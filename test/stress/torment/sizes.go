@@ -57,6 +57,9 @@ func (s *site) sample(ctx context.Context, every time.Duration, h history) {
 		s.mu.Unlock()
 		quarter := min(3, 4*time.Since(began)/end.Sub(began))
 		for name, w := range all {
+			if w.collects {
+				w.get("/debug/pprof/heap?gc=1")
+			}
 			if n%heapEvery == 0 {
 				// The heap profile only helps to find a leak, so an error does not matter.
 				_ = os.WriteFile(filepath.Join(s.Dir, fmt.Sprintf("%s-heap-%d.log", name, quarter+1)), w.heap(), 0o644)
@@ -166,7 +169,7 @@ func (h history) dump() []byte {
 	return w.Bytes()
 }
 
-// judge prints each process's lower quartile for each quarter of the run; work in progress and garbage hardly move that
+// judge prints each process's lower quartile for each quarter of the run; work in progress hardly moves that
 // value. If strict, it fails where the fourth quarter exceeds both the second and the third, since a dip while the
 // runtime returns memory is no leak. A restarted process grows from nothing, so it need only stay below its earlier
 // maximum.
