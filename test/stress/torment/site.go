@@ -264,8 +264,9 @@ type watched struct {
 	host *lan.Host
 	*process.Process
 	http string // address of its metrics, or of its worker's or master's; "" if none
-	// collects says that its garbage is collected before each sample. A chunkserver's pool of buffers counts as live heap,
-	// which leaves room for 100 MiB of garbage, and how much of that is used follows the machine's speed.
+	// collects says that its garbage is collected at each sample, so that the resident size holds at most one interval's.
+	// A chunkserver's pool of buffers counts as live heap, which leaves room for as much garbage again, and how much of
+	// that room is used follows the machine's speed. The second site's chunkserver has no address of its own to ask.
 	collects bool
 }
 
