@@ -266,7 +266,7 @@ type watched struct {
 	http string // address of its metrics, or of its worker's or master's; "" if none
 	// collects says that its garbage is collected at each sample, so that the resident size holds at most one interval's.
 	// A chunkserver's pool of buffers counts as live heap, which leaves room for as much garbage again, and how much of
-	// that room is used follows the machine's speed. The second site's chunkserver has no address of its own to ask.
+	// that room is used follows the machine's speed. The second site's chunkserver is not collected.
 	collects bool
 }
 
